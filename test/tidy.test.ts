@@ -323,6 +323,19 @@ describe('tidy: tests', () => {
 });
 
 describe('tidy: sources', () => {
+  it("emits warnings in one place, which escapes users' text", () => {
+    const findings = inSrc
+      .filter(({ path }) => path !== 'src/io/process-warning.ts')
+      .flatMap((file) =>
+        matches(
+          file,
+          codeOf.get(file.path) as string,
+          /\bprocess\.emitWarning\b|(?<![\w.#])console\.(?:warn|error|log)\(/g,
+        ),
+      );
+    none(findings, 'call emitWarning from src/io/process-warning.ts');
+  });
+
   it('keeps no module-level state, which the nodes in one process would share', () => {
     const findings = sources.flatMap((file) =>
       matches(file, codeOf.get(file.path) as string, /^(?:export )?(?:let|var) .*/gm),

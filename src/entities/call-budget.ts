@@ -1,8 +1,10 @@
 /** Limits the memory that unfinished calls take, so that a burst of them fails instead of exhausting the heap. */
 import { getHeapStatistics } from 'node:v8';
 
-/** The measured size of a call with small arguments, on the side that makes it or on the side that runs it. */
+/** A call with small arguments takes 4 KB in all, on the side that makes it and on the side that runs it. */
 const CALL_BYTES = 3 * 1024;
+/** An entity takes this much more while it loads or runs a method. */
+const BUSY_ENTITY_BYTES = 7 * 1024;
 /** The arguments are kept both encoded and in a message, or both encoded and decoded. */
 const ARGUMENT_COPIES = 2;
 /** A process can both make and run calls, and needs the other half of its heap for everything else. */
@@ -15,13 +17,17 @@ export class CallBudget {
     return this.#freeBytes <= 0;
   }
 
-  take(payload: string): void {
-    this.#freeBytes -= CALL_BYTES + ARGUMENT_COPIES * payload.length;
+  take(bytes: number): void {
+    this.#freeBytes -= bytes;
   }
 
-  release(payload: string): void {
-    this.#freeBytes += CALL_BYTES + ARGUMENT_COPIES * payload.length;
+  release(bytes: number): void {
+    this.#freeBytes += bytes;
   }
+}
+
+export function callBytes(payload: string, wakesEntity = false): number {
+  return CALL_BYTES + ARGUMENT_COPIES * payload.length + (wakesEntity ? BUSY_ENTITY_BYTES : 0);
 }
 
 export const BUDGET_USED_UP =

@@ -13,7 +13,7 @@ import type { MethodRun } from './hosting/method-run.ts';
 import { OutgoingCall } from './calls/outgoing-call.ts';
 import { CLOCK_SKEW_MS } from './store/receipts.ts';
 import type { EntityRuntime } from './runtime.ts';
-import { BUDGET_USED_UP, CallBudget } from './call-budget.ts';
+import { BUDGET_USED_UP, CallBudget, callBytes } from './call-budget.ts';
 
 export interface CallOptions {
   /** The timeout for each call, including its retries, in milliseconds. Default: 10,000. */
@@ -52,6 +52,8 @@ export class Caller {
   #floor = 0;
   #resizeCheck: Timer | undefined;
   #closed: Error | undefined;
+  /** The rejected calls of a burst share it, because their stack traces would take as much memory as the calls. */
+  #overload: Error | undefined;
 
   constructor(runtime: EntityRuntime) {
     this.#runtime = runtime;
@@ -134,8 +136,11 @@ export class Caller {
     this.checkOpen();
     if (this.#pending.size >= PENDING_MAX) throw new EntityError('FUNK_BUSY', `${PENDING_MAX} calls are unfinished`);
     const { kind, entity, method, payload } = target;
-    if (kind === 'call' && this.#budget.isUsedUp)
-      throw new EntityError('FUNK_BUSY', `this process's ${BUDGET_USED_UP}`);
+    if (kind === 'call' && this.#budget.isUsedUp) {
+      this.#overload ??= new EntityError('FUNK_BUSY', `this process's ${BUDGET_USED_UP}`);
+      throw this.#overload;
+    }
+    const bytes = callBytes(payload);
     const number = this.#nextSeq++;
     const { caller, slot, seq, floor, root } = inherited ?? this.#takeId(number);
     const until = Math.min(timers.now() + timeoutMs, run?.job.nestedUntil ?? Number.POSITIVE_INFINITY);
@@ -172,14 +177,14 @@ export class Caller {
         },
         onIdFree: () => {
           this.#pending.delete(number);
-          this.#budget.release(payload);
+          this.#budget.release(bytes);
           while (this.#floor < this.#nextSeq && !this.#pending.has(this.#floor)) this.#floor += 1;
           if (inherited === undefined) this.#freeSlots.push(slot);
           parent?.onNestedIdFree();
         },
       });
       this.#pending.set(number, call);
-      this.#budget.take(payload);
+      this.#budget.take(bytes);
       const stopListening = onAbort(signal, () => call.abort(signal?.reason));
       lane.add(call);
     });

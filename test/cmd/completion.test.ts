@@ -14,10 +14,10 @@ function funkctl(...args: string[]): string {
 
 /** Each program reads the script from `$1`, and prints a line of candidates for each of the other arguments. */
 const DRIVERS: Readonly<Record<string, string>> = {
-  bash: `source "$1"; shift
+  bash: `set -u; source "$1"; shift
     for COMP_LINE; do COMP_POINT=\${#COMP_LINE}; _funkctl; echo "\${COMPREPLY[*]}"; done`,
   zsh: `compdef() { :; }; _files() { :; }; compadd() { shift; found=(\${(M)@:#\${words[CURRENT]}*}); }
-    source "$1"; shift
+    set -u; source "$1"; shift
     for line; do words=("\${(@s: :)line}"); CURRENT=$#words; found=(); _funkctl; print -r -- "$found"; done`,
 };
 
@@ -31,6 +31,7 @@ for (const [shell, driver] of Object.entries(DRIVERS))
 
     it('offers commands, options and their values', () => {
       const rows: Readonly<Record<string, string>> = {
+        'funkctl --json --endpoint': '--endpoint',
         'funkctl st': 'status step-down',
         'funkctl -e 10.0.0.1:7948 --json node r': 'rm',
         'funkctl --cluster-name node dr': 'drain',

@@ -355,6 +355,7 @@ describe('the arguments of runTasks', () => {
       [() => call(node, 'a', 1.5, task), /^count must be a whole number from 0 to 100000/],
       [() => call(node, 'a', 100_001, task), /^count must be/],
       [() => call(node, 'a', [1, 2], task), /^each key must be text, not 1/],
+      [() => call(node, 'a', ['k'.repeat(1_025)], task), /^each key must be text of at most 1024 bytes/],
       [() => call(node, 'a', 1), /^task must be a function/],
       [() => call(node, 'a', 1, task, { onError: 1 }), /^options.onError must be a function/],
       [() => call(node, 'a', 1, task, { colocate: 'yes' }), /^options.colocate must be/],

@@ -12,7 +12,7 @@ import { CLOCK_SKEW_MS } from '../store/receipts.ts';
 import type { EntityRuntime } from '../runtime.ts';
 import { encodeError } from '../calls/sent-errors.ts';
 import { encodeValue } from '../values.ts';
-import { BUDGET_USED_UP, CallBudget } from '../call-budget.ts';
+import { BUDGET_USED_UP, CallBudget, callBytes } from '../call-budget.ts';
 
 /** This leaves room for a header in a line. */
 const RECORDS_BYTES_MAX = 2_000_000;
@@ -71,10 +71,11 @@ export class Host {
   }
 
   #charge(job: Job): void {
-    this.#budget.take(job.request.payload);
+    const bytes = callBytes(job.request.payload, job.mailbox === undefined);
+    this.#budget.take(bytes);
     job.onFinished = () => {
       job.onFinished = undefined;
-      this.#budget.release(job.request.payload);
+      this.#budget.release(bytes);
     };
   }
 

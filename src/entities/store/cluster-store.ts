@@ -7,11 +7,18 @@ import type { KvClient } from '../../api/kv/kv-client.ts';
 import type { Change, Due, Row, RowVersion, EntityStore } from './store.ts';
 
 const TIME_DIGITS = 16;
+/** The node rejects requests beyond 5,000, and the retries of a larger burst would keep it too busy to finish any. */
+const READS_MAX = 1_000;
 
 export class ClusterStore implements EntityStore {
   readonly #kv: KvClient;
   readonly #rows: string;
   readonly #due: string;
+  #reads = 0;
+  /** Starts the reads that wait for one of those in flight, each of which has a timeout. */
+  readonly #waiting: (() => void)[] = [];
+  /** The oldest of those, in reverse order, because `shift` takes linear time in a long array. */
+  #oldest: (() => void)[] = [];
 
   constructor(kv: KvClient, name: string) {
     this.#kv = kv;
@@ -20,8 +27,17 @@ export class ClusterStore implements EntityStore {
   }
 
   async read(entity: string): Promise<(Row & RowVersion) | undefined> {
-    const found = await this.#kv.get(this.#rows + entity);
-    return found && toRow(found);
+    if (this.#reads < READS_MAX) this.#reads += 1;
+    else await new Promise<void>((start) => this.#waiting.push(start));
+    try {
+      const found = await this.#kv.get(this.#rows + entity);
+      return found && toRow(found);
+    } finally {
+      if (this.#oldest.length === 0 && this.#waiting.length > 0) this.#oldest = this.#waiting.splice(0).reverse();
+      const next = this.#oldest.pop();
+      if (next === undefined) this.#reads -= 1;
+      else next();
+    }
   }
 
   /** Lists the rows of a class whose keys follow `after`. An empty class name lists the rows of all classes. */

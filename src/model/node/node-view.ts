@@ -115,7 +115,8 @@ export interface MemberView extends Member {
 export interface Waiting {
   /**
    * What the node is waiting for. `conflict` means that another cluster has the same name, and both keep running
-   * separately until an operator intervenes. `data` means that the node is receiving a snapshot or the log.
+   * separately until an operator intervenes. `data` means that the node is receiving a snapshot or the log, and
+   * `space` that a standalone etcd is full.
    */
   readonly reason: 'quorum' | 'members' | 'leader' | 'conflict' | 'shards' | 'data' | 'space';
   /** The nodes that this node is waiting for, as far as they are known. */

@@ -12,6 +12,7 @@ const EVENT_TEXTS: Readonly<Record<string, string>> = {
   acceptFailed: 'the management port could not accept a connection',
   callsCut: 'management calls were aborted because the node stopped',
   handlerRun: 'event handler finished',
+  linesForgotten: 'log lines were dropped while the application was busy',
   leaderSilent: 'the leader did not respond to a status request',
 };
 

@@ -264,6 +264,25 @@ describe('a node that uses etcd for consensus', () => {
     }
   });
 
+  it("compacts etcd's history up to the previous image", () => {
+    const { world, leader } = pair();
+    const compactions = (): number[] =>
+      leader.effects.flatMap((one) =>
+        one.kind === 'requestEtcd' && one.request.kind === 'compact' ? one.request.revision : [],
+      );
+    for (const text of ['first', 'second', 'third']) {
+      leader.propose(text);
+      world.run(500);
+      const { commitIndex: index, term, configuration } = leader.log;
+      const meta = { clusterId: CLUSTER, lastLog: { index, term }, configuration, configurationIndex: 0 as LogIndex };
+      leader.log.keepImage(meta, utf8(text), world.now);
+      world.run(500);
+    }
+    const [first = 0, second = 0, ...others] = compactions();
+    // An entry, a piece and a header lie between two images.
+    assert.deepEqual([second - first, others], [3, []]);
+  });
+
   it('rejects an incomplete image, and reads a complete one along with the entries after it', () => {
     const { world, leader } = pair();
     const image = utf8('the state through 3');

@@ -267,6 +267,10 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
     );
   });
 
+  it('can open their streams by name, as under Serf', async () => {
+    assert.equal(await asked('query=cat /dev/stdin > /dev/stdout; echo b > /dev/stderr; printf 007', 'a'), 'a\nb\n007');
+  });
+
   it('send no response when they fail, and a warning is logged', async () => {
     assert.equal(await asked('query=echo sorry; exit 3'), undefined);
     assert.match(warnings.at(-1) ?? '', /exited with code 3: sorry/);

@@ -174,7 +174,7 @@ describe('the Own stream', () => {
     const released = (items: number): Message => ({ released: { groups: [{ shards: new Array(items - 1).fill(1) }] } });
     await send({ renew: {} });
     handle.monotonicMs += 1_000;
-    await send(released(512 * 999), { renew: {} });
+    await send(released(512 * 500), released(512 * 499), { renew: {} });
     assert.deepEqual(app.ends, []);
     await send({ renew: {} });
     assert.match(await ended, /more than 1000 messages in a second/);

@@ -370,6 +370,16 @@ describe('http: invalid requests and failures', () => {
     await server.close();
   });
 
+  it('accepts a request target in absolute form', async () => {
+    const { server } = await serve(sampleNode());
+    for (const target of ['http://a:7950/healthz', 'HTTP://[::1]/sd?endpoint=x', 'http://a', 'http://a?b/c'])
+      assert.match(
+        await raw(server.local.port, `GET ${target} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n`),
+        /^HTTP\/1\.1 200/,
+      );
+    await server.close();
+  });
+
   it('garbage is counted, is logged once every ten seconds, and does not affect the next scrape', {
     timeout: 30_000,
   }, async () => {

@@ -131,8 +131,11 @@ export function readRange(bytes: Uint8Array): StoreRead<Range> {
   return { kind: 'store', operation, consistency: isStale ? 'stale' : 'linearizable' };
 }
 
-/** Nested transactions can have more parts than the operation limit. No more than this fit in a request of 1.5 MiB. */
-const TOTAL_PARTS_MAX = 320_000;
+/**
+ * The operation limit applies to each list, so nested transactions could have hundreds of thousands of parts in total,
+ * which a small heap cannot hold. This allows for any transaction with one level of nesting at the default limit.
+ */
+const TOTAL_PARTS_MAX = 32_768;
 
 interface Decoding {
   readonly partsMax: number;
@@ -150,7 +153,12 @@ export function readTransaction(
   bytes: Uint8Array,
   partsMax: number = LARGE_TXN_PARTS_MAX,
 ): StoreRead<StoreTransaction> {
-  const decoding: Decoding = { partsMax, partsLeft: TOTAL_PARTS_MAX, hasFresh: false, hasStale: false };
+  const decoding: Decoding = {
+    partsMax,
+    partsLeft: Math.max(TOTAL_PARTS_MAX, 3 * partsMax),
+    hasFresh: false,
+    hasStale: false,
+  };
   const operation = readParts(bytes, decoding, 0);
   return { kind: 'store', operation, consistency: decoding.hasStale && !decoding.hasFresh ? 'stale' : 'linearizable' };
 }

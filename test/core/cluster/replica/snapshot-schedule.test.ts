@@ -27,6 +27,13 @@ function snapshotsOf({ entryBytes = MIB, stateBytes = MIB, quotaBytes = 0, count
 }
 
 describe('the snapshot schedule', () => {
+  it('lets the snapshots in a standalone etcd take about as much space as the entries', () => {
+    const schedule = new SnapshotSchedule(DEFAULT_SNAPSHOT_POLICY, new SeededRandom(1));
+    const isDue = (entries: number, stateBytes: number): boolean =>
+      schedule.isDue(entries as LogIndex, stateBytes, true);
+    assert.deepEqual([isDue(11_000, MIB), isDue(80_000, 20 * MIB), isDue(91_000, 20 * MIB)], [true, false, true]);
+  });
+
   it('retains 5,000 small entries behind a snapshot', () => {
     for (const { kept } of snapshotsOf({ entryBytes: 300 })) assert.equal(kept, 5_001);
   });
