@@ -114,15 +114,11 @@ export async function pauseTask(kv: TaskKv, set: string, key: string | undefined
 }
 
 async function putConfig(kv: TaskKv, key: string, value: string): Promise<boolean> {
-  const put = { kind: 'put', key, value } as const;
-  const isNew: KvCompareInput = { key, target: 'version', relation: 'equal', operand: 0 };
-  const { succeeded, results } = await kv.txn([isNew], [put], [{ kind: 'range', key }]);
-  if (succeeded) return true;
-  const stored = results[0]?.kind === 'range' ? results[0].kvs[0]?.text : undefined;
+  const stored = (await kv.range(key)).kvs[0]?.text;
   // The order of an object's fields is no reason to restart a task.
   if (stored !== undefined && isSameValue(stored, value)) return false;
   const isSame: KvCompareInput = { key, target: 'value', relation: 'equal', operand: value };
-  return !(await kv.txn([isSame], [], [put])).succeeded;
+  return !(await kv.txn([isSame], [], [{ kind: 'put', key, value }])).succeeded;
 }
 
 /** Text that somebody has written to the key directly may not be a value at all. */

@@ -7,7 +7,7 @@
  */
 import { InvalidArgumentError } from '../base/arguments.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
-import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../model/kv/kv.ts';
+import type { KeyValue, Revision, StoreCompare, StoreOperation, StoreQuery } from '../model/kv/kv.ts';
 import type { Context } from './context.ts';
 import { Gaps, type Guess, type Receipt, tryingGuesses, wasCorrect } from './counter-guesses.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
@@ -172,11 +172,16 @@ export class CounterWriter {
   /** Returns the value that a write without a response has replaced, or undefined if it has not changed the counter. */
   async #readReceipt({ key }: Receipt, revision: Revision): Promise<number | undefined> {
     const why = 'an attempt got no response, and its result could not be read';
-    const { kvs } = await this.#context.store.read(reading(key, { revision })).catch((cause: unknown) => {
-      throw new OutcomeUnknownError(why, { cause });
-    });
-    if (kvs[0]?.modRevision !== revision) throw new OutcomeUnknownError(why);
-    return kvs[0].value.length === 0 ? undefined : parseCounter(kvs[0]).value;
+    const find = async (query: StoreQuery): Promise<KeyValue | undefined> => {
+      const { kvs } = await this.#context.store.read(query).catch((cause: unknown) => {
+        throw new OutcomeUnknownError(why, { cause });
+      });
+      return kvs.find(({ modRevision }) => modRevision === revision);
+    };
+    // The receipt outlasts a compaction, and the history outlasts the receipt's lease.
+    const receipt = (await find(reading(key))) ?? (await find(reading(key, { revision })));
+    if (receipt === undefined) throw new OutcomeUnknownError(why);
+    return receipt.value.length === 0 ? undefined : parseCounter(receipt).value;
   }
 
   async #read(): Promise<Stored> {

@@ -14,7 +14,8 @@ export interface LoadedState {
  * would otherwise be shared by all entities in the process.
  */
 export function loadState(initial: unknown, saved: string): LoadedState {
-  const fields = isRecord(initial) ? Object.keys(initial).filter((field) => initial[field] !== undefined) : [];
+  // Every loaded entity keeps this list, and the result of `filter` has spare capacity.
+  const fields = isRecord(initial) ? [...Object.keys(initial).filter((field) => initial[field] !== undefined)] : [];
   if (saved === '') return { state: copyState(initial), initialFields: fields, hasNewFields: false };
   const state = decodeState(saved);
   const deleted = new Set(JSON.parse(splitState(saved).deleted ?? '[]') as string[]);
