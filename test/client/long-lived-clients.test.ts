@@ -1,4 +1,5 @@
 /** Takes every client and router through what a year brings: new certificates, and the end of its stream IDs. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';

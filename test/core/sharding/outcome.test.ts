@@ -1,4 +1,5 @@
 /** Judges placement by what the user gets: the true demand on each node, compared with the best that is possible. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { planShards } from '../../../src/core/sharding/placement/planner.ts';

@@ -1,4 +1,5 @@
 /** Tests that neither a restored copy nor an old laptop stops a cluster, or takes its nodes. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { missing, missingVoters } from '../../../sim/checkers/health.ts';

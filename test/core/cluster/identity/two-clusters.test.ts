@@ -1,4 +1,5 @@
 /** Tests two clusters with the same name that meet, on the simulated network of test/sim. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ShardId } from '../../../../src/model/ids.ts';
