@@ -168,8 +168,13 @@ export class Caller {
           stopListening();
           if (kind === 'call') counts['payload' in outcome ? 'calls' : 'failedCalls'] += 1;
           const settle = (): void => ('payload' in outcome ? resolve(outcome) : reject(outcome.error));
-          if (lane.isLocal) pacer.pass(settle);
-          else settle();
+          if (!lane.isLocal) return settle();
+          // The call stays in memory until the pacer lets it pass, even if it was refused at once.
+          this.#budget.take(bytes);
+          pacer.pass(() => {
+            this.#budget.release(bytes);
+            settle();
+          });
         },
         onEnd: () => {
           lane.remove(call);

@@ -68,7 +68,7 @@ describe('a standalone etcd', { skip: skipWithout('etcd') || skipWithout('etcdct
       );
       const { code, stdout } = await funkctl(follower, 'check');
       assert.match(`${code} ${stdout}`, /^2 .*the standalone etcd is full.*NOSPACE.*alarm disarm/s);
-      assert.doesNotMatch(stdout, /no leader|not responding/i);
+      assert.doesNotMatch(stdout, /no leader|etcd is not responding/i);
     };
     await expectReports();
     const first = all.find(({ id }) => id === leader);

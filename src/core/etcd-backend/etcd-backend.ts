@@ -189,7 +189,7 @@ export class EtcdLog implements RaftStatusView {
 
   /** The reason why nothing can be written, with the remedy, while etcd has no space. */
   get spaceProblem(): string | undefined {
-    return this.#requests.isFull ? `etcd at ${this.#config.where} ${NO_SPACE}` : undefined;
+    return this.#requests.isFull ? `the etcd at ${this.#config.where} ${NO_SPACE}` : undefined;
   }
 
   /** Whether this node is a ready leader and is not already writing an image. */
