@@ -426,7 +426,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: StoreAlarm }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): An etcd client has raised an alarm, so the store rejects writes'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): An etcd client or a standalone etcd has raised an alarm, so the store rejects writes'
           description: 'To clear it: etcdctl alarm disarm'
 
       - alert: FunknodeStoreNearlyFull

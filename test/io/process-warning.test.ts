@@ -10,7 +10,7 @@ describe("users' text", () => {
   it('cannot add lines to a warning, or control the terminal', (t) => {
     const { mock } = t.mock.method(process, 'emitWarning', () => undefined);
     errorReporter('queue a\rb')(new Error('no\n    at forged (x.js:1:1)\n\x1b[2Jall is well'));
-    const [message, { detail }] = mock.calls[0]?.arguments as unknown as [string, { detail: string }];
+    const [message, { detail }] = (mock.calls[0] ?? assert.fail()).arguments as unknown as [string, { detail: string }];
     assert.equal(message, 'queue a\\x0db: no\\x0a    at forged (x.js:1:1)\\x0a\\x1b[2Jall is well');
     assert.match(detail, /^(?: {4}at .*\n?)+$/);
     assert.doesNotMatch(detail, /forged/);

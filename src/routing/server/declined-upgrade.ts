@@ -42,7 +42,8 @@ function replayOn(stream: Duplex, head: Buffer, request: IncomingMessage): Duple
   const connection = Duplex.from({ readable: Readable.from(bytes(), { objectMode: false }), writable: stream });
   const real: Socket = request.socket;
   connection.once('close', () => real.destroy());
-  real.on('timeout', () => connection.emit('timeout'));
+  // The server's listener for the first request would destroy the socket. It adds a new one to this connection.
+  real.removeAllListeners('timeout').on('timeout', () => connection.emit('timeout'));
   const { remoteAddress, remotePort, remoteFamily, localAddress, localPort } = real;
   const methods = { setTimeout: real.setTimeout.bind(real), address: real.address.bind(real) };
   const options = { setNoDelay: real.setNoDelay.bind(real), setKeepAlive: real.setKeepAlive.bind(real) };
