@@ -10,7 +10,6 @@ import {
   kind,
   optional,
   signal,
-  text,
   textOrBytes,
   wholeNumber,
   booleanValue,
@@ -47,6 +46,7 @@ import { stopWithNode } from './stop-with-node.ts';
 import { localProcessesFor, openStore, SOURCE, type StoreSource } from './store/source.ts';
 import { type Transaction, transaction, type TransactionOptions } from './transaction.ts';
 import { WAIT_CHECKS, WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
+import { KV_REQUEST_BYTES_MAX } from '../model/kv/kv.ts';
 
 export interface CoordinationOptions {
   /** The prefix for all keys in the store. Processes that use the same namespace coordinate with each other. */
@@ -77,6 +77,7 @@ const NAME_BYTES_MAX = 4_096;
 const CRON_BYTES_MAX = 1_024;
 
 const recipeName: Check = textUpTo(NAME_BYTES_MAX);
+const keyText: Check = textUpTo(KV_REQUEST_BYTES_MAX);
 const onError: Check = optional(optionFields({ onError: optional(callback) }));
 const times: Check = either(
   'a cron expression or an object with nextRun()',
@@ -105,10 +106,10 @@ export class Coordination implements AsyncDisposable {
         lead: { name: recipeName, options: optional(optionFields({ ...WAIT_CHECKS, value: optional(textOrBytes) })) },
         once: { name: recipeName, job: callback, options: ONCE_OPTIONS },
         // Earlier versions accepted names of any length.
-        deleteSchedule: { name: text },
-        ephemeral: { key: text, value: textOrBytes, options: EPHEMERAL_OPTIONS },
+        deleteSchedule: { name: keyText },
+        ephemeral: { key: keyText, value: textOrBytes, options: EPHEMERAL_OPTIONS },
         announce: { service: recipeName, value: textOrBytes, options: EPHEMERAL_OPTIONS },
-        sync: { prefix: text, options: FOLLOW_OPTIONS },
+        sync: { prefix: keyText, options: FOLLOW_OPTIONS },
         transaction: {
           run: callback,
           options: optional(
@@ -125,14 +126,14 @@ export class Coordination implements AsyncDisposable {
           times,
           job: callback,
           options: optional(
-            optionFields({ ...RETRY_CHECKS, catchUp: optional(booleanValue), timezone: optional(text) }),
+            optionFields({ ...RETRY_CHECKS, catchUp: optional(booleanValue), timezone: optional(recipeName) }),
           ),
         },
         track: { service: recipeName, options: FOLLOW_OPTIONS },
         health: {
           options: optional(optionFields({ signal: optional(signal), everyMs: optional(wholeNumber(10, TTL_MS_MAX)) })),
         },
-        observe: { prefix: text, options: OBSERVE_OPTIONS },
+        observe: { prefix: keyText, options: OBSERVE_OPTIONS },
         counter: { name: recipeName },
         queue: { name: recipeName, options: optional(optionFields(RETRY_CHECKS)) },
       },

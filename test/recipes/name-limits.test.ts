@@ -30,6 +30,8 @@ it('a name can have 4,096 bytes, and a cron expression 1,024', async () => {
     for (const call of calls)
       await assert.rejects(async () => call(), { message: /^\S+ must be text of at most 4096 bytes, not .{43}$/ });
   }
+  for (const method of ['sync', 'deleteSchedule'] as const)
+    await assert.rejects(shared[method]('x'.repeat(2_000_000)), /at most 1572864 bytes/);
   // An earlier version may have stored it.
   await shared.deleteSchedule('x'.repeat(20_000));
 });
