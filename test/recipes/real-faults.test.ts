@@ -61,7 +61,7 @@ const local = (port: number): string => `127.0.0.1:${port}`;
 
 type Kind = 'funknode' | 'etcd' | 'embedded' | 'secured';
 
-const SECRET = 'the secret of the recipes under faults 0123456789';
+const SECRET = 'kX3vQ9mB7tLw2ZpR8nYc4HdF6sJg1AeU5oNi0TxVbCq=';
 
 /** Returns the command of a client, which the program in `root` runs. */
 function clientWords(kind: Kind, root: string, folder: string, args: readonly string[]): [string, ...string[]] {

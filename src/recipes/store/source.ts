@@ -54,7 +54,7 @@ export interface NodeWithClients {
 
 export type StoreSource = NodeWithClients | string | readonly string[] | StoreAddress;
 
-/** The recipes cannot use the given node, because it comes from another version of funknode. */
+/** The recipes cannot use the given node, because it is a wrapper or comes from another version of funknode. */
 export class NoClientEndpointError extends FunkError {
   readonly code = 'FUNK_NO_CLIENT_ENDPOINT';
 }
