@@ -17,7 +17,7 @@ Every option can be set by a flag, an environment variable, or a key in the YAML
 Flags override the environment, the environment overrides the file, and the file overrides the default. \`funknode config\` prints
 the effective settings and where each one came from; add \`--json\` for scripts. If a value is invalid, a key is unknown or a variable is misspelled,
 the node reports all such problems and exits with code 78. An unknown flag is a usage error (exit code 2). Other unknown \`FUNKNODE_\`
-variables only cause a warning. An [embedded node](../guides/embedding.md) reads only the options that you pass to it.
+variables only cause a warning. An [embedded node](../guides/embedding.md) reads only your options and the secret's variables.
 
 - The variable for \`--cluster-name\` is \`${environmentName('cluster-name')}\`, and the others are named in the same way.
 - Boolean flags can be written as \`--zeroconf\`, \`--zeroconf=true\`, \`--zeroconf=false\` or \`--no-zeroconf\`.

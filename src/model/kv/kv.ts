@@ -5,8 +5,8 @@ import type { PinnedLists } from './item-list.ts';
 import type { Alarm } from './alarm.ts';
 
 /**
- * The revision of the whole store. It starts at 1, increases by one with every write that changes something, and stays
- * below 2^53.
+ * The revision of the whole store. It increases with every write that changes something, and stays below 2^53. A new
+ * cluster derives its first revision from the clock, unless `raiseTokens` is false.
  */
 export type Revision = number;
 
