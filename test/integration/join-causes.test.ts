@@ -97,7 +97,10 @@ describe('a node that fails to join', { concurrency: true }, () => {
     const join = { clusterName: SEALED, join: address };
     const [other, none] = await Promise.all([adviceOf({ ...join, encrypt: key() }), adviceOf(join)]);
     assert.equal(other, `no cluster was found through --join; ${address}: the gossip keys differ`);
-    assert.match(none, /: the peer encrypts gossip, but this node has no key: use --token to join a secured cluster$/);
+    assert.match(
+      none,
+      /: the peer encrypts gossip, but this node has no key: to join a secured cluster, set its secret or use --token$/,
+    );
   });
 
   it('reports a host name that does not resolve', async () => {
