@@ -604,7 +604,7 @@ groups:
         labels: { severity: warning, problem: DeadLetters, queue: '{{ $labels.subject }}' }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There are new dead letters in queue {{ $labels.subject }}'
-          description: 'The console''s Locks view shows the error. Fix it, and retry them: funkctl queues retry --all {{ $labels.subject }}'
+          description: 'The console''s Queues view shows the error. Fix it, and retry them: funkctl queues retry --all {{ $labels.subject }}'
 
       # Three or more probably have one cause, so they share an alert.
       - alert: FunknodeDeadLetters
@@ -614,7 +614,7 @@ groups:
         labels: { severity: warning, problem: DeadLetters }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There are new dead letters in queue {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DeadLetters"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
-          description: 'The console''s Locks view shows the error. Fix it, and retry them: funkctl queues retry --all {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DeadLetters"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}'
+          description: 'The console''s Queues view shows the error. Fix it, and retry them: funkctl queues retry --all {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DeadLetters"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}'
 
       - alert: FunknodeScheduleOverdue
         expr: >-
@@ -644,7 +644,7 @@ groups:
         labels: { severity: warning, problem: ScheduleFailing, schedule: '{{ $labels.subject }}' }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The latest run has failed for {{ $labels.subject }}'
-          description: 'The console''s Locks view shows the error, and a successful run ends this. If the schedule is no longer in use: funkctl kv del {{ $labels.subject }}/next'
+          description: 'The console''s Schedules view shows the error, and a successful run ends this. If the schedule is no longer in use: funkctl kv del {{ $labels.subject }}/next'
 
       # Three or more probably have one cause, so they share an alert.
       - alert: FunknodeScheduleFailing
@@ -654,7 +654,7 @@ groups:
         labels: { severity: warning, problem: ScheduleFailing }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The latest run has failed for {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ScheduleFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
-          description: 'The console''s Locks view shows the error, and a successful run ends this. If the schedule is no longer in use: funkctl kv del {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ScheduleFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}/next'
+          description: 'The console''s Schedules view shows the error, and a successful run ends this. If the schedule is no longer in use: funkctl kv del {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ScheduleFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}/next'
 
       # A problem that newer nodes report, and that has no rule above.
       - alert: FunknodeProblem

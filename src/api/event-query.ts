@@ -34,15 +34,29 @@ export interface EventQuery {
 const withCallers: WeakMap<readonly HistoryRecord[], readonly ReportedEvent[]> = new WeakMap();
 const withoutCallers: WeakMap<readonly HistoryRecord[], readonly ReportedEvent[]> = new WeakMap();
 
-/**
- * Returns the matching events, oldest first. `more` is true if the limit has omitted older ones. Rejects with an error
- * from `access-errors.ts` if protected mode refuses the caller.
- */
+interface EventReader {
+  readonly access: AccessControl;
+  readonly caller: Caller;
+}
+
+/** Returns the matching events, oldest first. `more` is true if the limit has omitted older ones. */
 export async function queryEventHistory(
   history: History | undefined,
-  { access, caller }: { readonly access: AccessControl; readonly caller: Caller },
+  reader: EventReader,
   { from, kinds, limit }: EventQuery,
 ): Promise<{ readonly events: ReportedEvent[]; readonly more: boolean }> {
+  const matching = (await readEventHistory(history, reader)).filter(
+    ({ atMs, kind }) => atMs >= from && (kinds.length === 0 || kinds.includes(kind)),
+  );
+  const events = matching.slice(-Math.min(limit === 0 ? LIMIT : limit, LIMIT_MAX));
+  return { events, more: events.length < matching.length };
+}
+
+/** Returns all events, oldest first. Rejects with an error from `access-errors.ts` if protected mode refuses the caller. */
+export async function readEventHistory(
+  history: History | undefined,
+  { access, caller }: EventReader,
+): Promise<readonly ReportedEvent[]> {
   // The history names the operators' commands and the application's events, so it is not part of the public status.
   const refusal = access.isRestricted(caller) ? await decide(access, caller, [{ kind: 'known' }]) : undefined;
   if (refusal !== undefined) {
@@ -53,11 +67,7 @@ export async function queryEventHistory(
   await whenBudgetAllows();
   // As in the audit log, only administrators may see who made which request.
   const seesCallers = firstRefusal(access, caller, [{ kind: 'manage', permission: 'admin' }]) === undefined;
-  const matching = reportedEvents(records, seesCallers).filter(
-    ({ atMs, kind }) => atMs >= from && (kinds.length === 0 || kinds.includes(kind)),
-  );
-  const events = matching.slice(-Math.min(limit === 0 ? LIMIT : limit, LIMIT_MAX));
-  return { events, more: events.length < matching.length };
+  return reportedEvents(records, seesCallers);
 }
 
 /** Callers share the events, because thousands of responses can be waiting to be sent. */

@@ -1,6 +1,6 @@
-/** Finds the locks, queues and schedules in the store and summarizes them, for a node's health, its metrics and its console. */
+/** Finds the queues and schedules in the store and summarizes them, for a node's health, its metrics and its console. */
 import { compareBytes, concatBytes, utf8 } from '../base/bytes.ts';
-import { type KeyValue, NO_LEASE, type StoreQuery } from '../model/kv/kv.ts';
+import type { KeyValue, StoreQuery } from '../model/kv/kv.ts';
 import { prefixRange } from '../model/kv/prefix-range.ts';
 import {
   type JobName,
@@ -8,13 +8,15 @@ import {
   NEVER,
   parseJobKey,
   queueCountQueries,
+  type QueueSummary,
   recipePrefix,
+  type ScheduleSummary,
   toQueueCounts,
 } from '../model/workloads/recipe-keys.ts';
 
 const PAGE_KEYS = 250;
 /** After this many keys, the search skips directories that are full of other keys. */
-export const SURVEYED_KEYS: number = 20 * PAGE_KEYS;
+const SURVEYED_KEYS: number = 20 * PAGE_KEYS;
 /** The page size after a long queue, because more of them are likely to follow. */
 const SHORT_PAGE_KEYS = 8;
 /** The maximum number of pages that reveal no further queue or schedule. */
@@ -25,7 +27,6 @@ export const JOBS_MAX = 100;
 const RECENT_LOGS = 64;
 const SLASH = 0x2f;
 const DOT = 0x2e;
-const LOCK_KEY = /\/\.(?:lock|election|singleton|semaphore|read-write-lock|once\/[^/]*\/line)\//;
 
 export type ReadRange = (query: StoreQuery) => Promise<{ readonly kvs: readonly KeyValue[]; readonly count: number }>;
 
@@ -37,10 +38,8 @@ export interface FoundJob extends JobName {
 }
 
 export interface Survey {
-  /** The keys of schedules, and of the holders and waiters of locks and elections, without their values. */
-  readonly keys: readonly KeyValue[];
   readonly jobs: readonly FoundJob[];
-  /** Whether `keys` and `jobs` are known to be complete. */
+  /** Whether `jobs` is known to be complete. */
   readonly isComplete: boolean;
 }
 
@@ -61,11 +60,10 @@ export async function surveyStore(
     await search.scanUnlessSeen(`${namespace}/.queue/`);
     await search.scanUnlessSeen(`${namespace}/.schedule/`);
   }
-  return { keys: search.keys, jobs: [...search.jobs.values()], isComplete: search.isComplete };
+  return { jobs: [...search.jobs.values()], isComplete: search.isComplete };
 }
 
 class Search {
-  readonly keys: KeyValue[] = [];
   readonly jobs: Map<string, FoundJob> = new Map();
   isComplete = true;
   readonly #read: ReadRange;
@@ -112,10 +110,6 @@ class Search {
       if (count < this.#jobsMax) this.jobs.set(job.prefix, job);
       else this.isComplete = false;
     }
-    if (job === undefined ? isLockKey(kv) : job.kind === 'schedule') {
-      if (this.keys.length < SURVEYED_KEYS) this.keys.push(kv);
-      else this.isComplete = false;
-    }
     return job;
   }
 
@@ -148,13 +142,6 @@ function skipSimilar(first: Uint8Array, last: Uint8Array): Uint8Array | undefine
   return compareBytes(last, recipes) < 0 ? recipes : prefixRange(directory).rangeEnd;
 }
 
-function isLockKey({ key, lease = NO_LEASE }: KeyValue): boolean {
-  if (lease === NO_LEASE) return false;
-  const text = toText(key);
-  // etcd's clients append the lease ID to the name of a lock.
-  return LOCK_KEY.test(text) || text.endsWith(`/${BigInt.asUintN(64, BigInt(lease)).toString(16)}`);
-}
-
 function directoryOf({ namespace, kind }: FoundJob): string {
   return `${namespace}/.${kind}/`;
 }
@@ -168,48 +155,59 @@ export function parseJob({ key }: KeyValue): FoundJob | undefined {
   return job && { ...job, failedPrefix: recipePrefix(job.namespace, 'schedule-failed', job.name) };
 }
 
-/** `lastError` is empty unless `withErrors` is set, because finding it examines every failure. */
 export async function summarizeJobs(
   read: ReadRange,
   { jobs }: Pick<Survey, 'jobs'>,
   now: number,
   withErrors: boolean,
 ): Promise<JobSummaries> {
-  const lastErrorIn = (...prefixes: string[]): Promise<string> => readLastError(read, withErrors ? prefixes : []);
-  const summarizeQueue = async ({ namespace, name, prefix }: FoundJob) => {
-    const results = await Promise.all(queueCountQueries(prefix, now).map(read));
-    return {
-      namespace,
-      name,
-      counts: toQueueCounts(results),
-      claimRevision: results.flatMap(({ kvs }) => kvs).reduce((newest, kv) => Math.max(newest, kv.modRevision), 0),
-      lastError: await lastErrorIn(`${prefix}attempts/`, `${prefix}errors/`),
-    };
-  };
-  const summarizeSchedule = async ({ namespace, name, prefix, failedPrefix }: FoundJob) => {
-    const { kvs } = await read(under(prefix));
-    const values = new Map(kvs.map(({ key, value }) => [toText(key).slice(prefix.length), toText(value)]));
-    const [time, state] = values.get('last')?.split(' ') ?? [];
-    const lastRunAt = parseTime(time);
-    const nextAt = values.get('next') === NEVER ? Number.POSITIVE_INFINITY : parseTime(values.get('next'));
-    const failedRuns = (await read({ ...under(failedPrefix), countOnly: true })).count;
-    return {
-      namespace,
-      name,
-      isRunning: values.has('running'),
-      lastRunAt,
-      // A schedule that last ran before version 0.7.0 has only `last`.
-      succeededAt:
-        Math.max(parseTime(values.get('succeeded')) ?? 0, state === 'done' ? (lastRunAt ?? 0) : 0) || undefined,
-      dueAt: nextAt !== undefined && nextAt <= (lastRunAt ?? 0) ? Number.POSITIVE_INFINITY : nextAt,
-      isFailing: failedRuns > 0 && (state === 'failed' || (state !== 'done' && values.has('failing'))),
-      failedRuns,
-      lastError: await lastErrorIn(failedPrefix),
-    };
-  };
+  const ofKind = (wanted: string): FoundJob[] => jobs.filter(({ kind }) => kind === wanted);
   return {
-    queues: await Promise.all(jobs.filter(({ kind }) => kind === 'queue').map(summarizeQueue)),
-    schedules: await Promise.all(jobs.filter(({ kind }) => kind === 'schedule').map(summarizeSchedule)),
+    queues: await Promise.all(ofKind('queue').map((job) => summarizeQueue(read, job, now, withErrors))),
+    schedules: await Promise.all(ofKind('schedule').map((job) => summarizeSchedule(read, job, withErrors))),
+  };
+}
+
+/** `lastError` is empty unless `withErrors` is set, because finding it examines every failure. */
+export async function summarizeQueue(
+  read: ReadRange,
+  { namespace, name, prefix }: FoundJob,
+  now: number,
+  withErrors: boolean,
+): Promise<QueueSummary> {
+  const results = await Promise.all(queueCountQueries(prefix, now).map(read));
+  return {
+    namespace,
+    name,
+    counts: toQueueCounts(results),
+    claimRevision: results.flatMap(({ kvs }) => kvs).reduce((newest, kv) => Math.max(newest, kv.modRevision), 0),
+    lastError: withErrors ? await readLastError(read, [`${prefix}attempts/`, `${prefix}errors/`]) : '',
+  };
+}
+
+export async function summarizeSchedule(
+  read: ReadRange,
+  { namespace, name, prefix, failedPrefix }: FoundJob,
+  withErrors: boolean,
+): Promise<ScheduleSummary> {
+  const { kvs } = await read(under(prefix));
+  const values = new Map(kvs.map(({ key, value }) => [toText(key).slice(prefix.length), toText(value)]));
+  const [time, state] = values.get('last')?.split(' ') ?? [];
+  const lastRunAt = parseTime(time);
+  const nextAt = values.get('next') === NEVER ? Number.POSITIVE_INFINITY : parseTime(values.get('next'));
+  const failedRuns = (await read({ ...under(failedPrefix), countOnly: true })).count;
+  return {
+    namespace,
+    name,
+    isRunning: values.has('running'),
+    lastRunAt,
+    // A schedule that last ran before version 0.7.0 has only `last`.
+    succeededAt:
+      Math.max(parseTime(values.get('succeeded')) ?? 0, state === 'done' ? (lastRunAt ?? 0) : 0) || undefined,
+    dueAt: nextAt !== undefined && nextAt <= (lastRunAt ?? 0) ? Number.POSITIVE_INFINITY : nextAt,
+    isFailing: failedRuns > 0 && (state === 'failed' || (state !== 'done' && values.has('failing'))),
+    failedRuns,
+    lastError: withErrors ? await readLastError(read, [failedPrefix]) : '',
   };
 }
 
@@ -217,15 +215,16 @@ async function readLastError(read: ReadRange, prefixes: readonly string[]): Prom
   const newestFirst = { target: 'modRevision', order: 'descend', limit: RECENT_LOGS } as const;
   const pages = await Promise.all(prefixes.map((prefix) => read({ ...under(prefix), ...newestFirst })));
   const logs = pages.flatMap(({ kvs }) => kvs).sort((a, b) => b.modRevision - a.modRevision);
-  return logs.map(parseError).find((error) => error !== '') ?? '';
+  return logs.map(({ value }) => parseFailure(value).error).find((error) => error !== '') ?? '';
 }
 
-function parseError({ value }: KeyValue): string {
+/** Parses the log of a queue item or of a failed run. */
+export function parseFailure(log: Uint8Array): { readonly attempts: number; readonly error: string } {
   try {
-    const { error } = JSON.parse(toText(value)) as { readonly error?: unknown };
-    return typeof error === 'string' ? error : '';
+    const { attempts, error } = JSON.parse(toText(log)) as Readonly<Record<string, unknown>>;
+    return { attempts: typeof attempts === 'number' ? attempts : 0, error: typeof error === 'string' ? error : '' };
   } catch {
-    return '';
+    return { attempts: 0, error: '' };
   }
 }
 

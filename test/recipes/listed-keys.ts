@@ -1,8 +1,7 @@
 /** A read-only store with many keys, which is cheaper to build than a real one. */
 import type { ReadRange } from '../../src/api/recipe-survey.ts';
-import type { LeaseId } from '../../src/model/kv/kv.ts';
 
-export function readerOf(keys: readonly string[], leased: readonly string[] = []): ReadRange {
+export function readerOf(keys: readonly string[]): ReadRange {
   const sorted = keys.toSorted();
   return ({ key, rangeEnd, limit, countOnly }) => {
     const from = Buffer.from(key).toString();
@@ -14,7 +13,6 @@ export function readerOf(keys: readonly string[], leased: readonly string[] = []
       createRevision: 2,
       modRevision: 2,
       version: 1,
-      ...(leased.includes(text) && { lease: '7' as LeaseId }),
     }));
     return Promise.resolve({ kvs, count: found.length });
   };

@@ -61,15 +61,12 @@ it('finds queues and schedules behind large directories', async () => {
 });
 
 for (const other of ['entities/state/Cart/', 'shop/-', 'shop/.once/', 'cart:', 'key'])
-  it(`finds a lock and a schedule among 120 queues and 30,000 keys that start with ${other}`, async () => {
-    const lock = 'shop/.lock/stock/7';
+  it(`finds a schedule among 120 queues and 30,000 keys that start with ${other}`, async () => {
     const keys = [
       ...Array.from({ length: 30_000 }, (_, at) => `${other}${at}`),
       ...Array.from({ length: 120 }, (_, at) => `shop/.queue/q${at}/items/1`),
-      lock,
       'shop/.schedule/s/last',
     ];
-    const survey = await surveyStore(readerOf(keys, [lock]));
-    assert.ok(survey.keys.some(({ key }) => compareBytes(key, utf8(lock)) === 0));
+    const survey = await surveyStore(readerOf(keys));
     assert.equal(survey.jobs.at(-1)?.prefix, 'shop/.schedule/s/');
   });

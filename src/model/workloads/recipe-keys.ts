@@ -109,9 +109,11 @@ export function recipePrefix(namespace: string, recipe: string, name: string): s
 /** Returns the queue or schedule that a key belongs to, if any. */
 export function parseJobKey(key: string): (JobName & { readonly kind: string; readonly prefix: string }) | undefined {
   const [prefix, namespace = '', kind = '', escaped = ''] = JOB_KEY.exec(key) ?? [];
-  return prefix === undefined
-    ? undefined
-    : { kind, namespace, name: escaped.replace(/%2[5F]/g, decodeURIComponent), prefix };
+  return prefix === undefined ? undefined : { kind, namespace, name: unescapeRecipeName(escaped), prefix };
+}
+
+export function unescapeRecipeName(escaped: string): string {
+  return escaped.replace(/%2[5F]/g, decodeURIComponent);
 }
 
 export interface QueueSummary extends JobName {

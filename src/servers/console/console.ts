@@ -5,7 +5,8 @@ import type { Caller, AccessRequirement, Peer } from '../../model/security/acces
 import { type AccessControl, decide, OPEN_ACCESS } from '../../api/access/access-control.ts';
 import type { CallManagement } from '../../api/local-calls.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
-import { queryEventHistory } from '../../api/event-query.ts';
+import { readEventHistory } from '../../api/event-query.ts';
+import { binaryText } from '../../base/bytes.ts';
 import type { History } from '../../model/ports/history.ts';
 import { AUTHENTICATE } from '../../api/access/page-access.ts';
 import { callerOf } from '../../api/access/forwarded-caller.ts';
@@ -13,17 +14,17 @@ import { type CertificateTime, certificateTime } from '../../io/tls/certificate-
 import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { foreignHost, isForeignScript } from './request-origin.ts';
-import { readHeldResources } from './held-resources.ts';
-import { keysChanged } from './key-changes.ts';
+import { listHeldResources } from './held-resources.ts';
 import { MemberVitals } from './member-vitals.ts';
 import { OtherConsoles } from './other-consoles.ts';
-import { otherOrigins } from './other-nodes.ts';
 import { OwnVitals, type VitalsSources } from './own-vitals.ts';
 import { type PageResponse, PageCalls } from './page-calls.ts';
 import type { PageFile, PageFiles } from './page-files.ts';
 import { ClusterStateFeed } from './cluster-state-feed.ts';
 import type { ReachabilityProbe } from './silent-members.ts';
-import { listKeysForPage } from './store-reads.ts';
+import { listDeadLetters, listKeys, listQueues, listSchedules } from './store-lists.ts';
+import type { ListRequest } from './store-pages.ts';
+import { pageOfEvents } from './view/events.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import { PageProblem } from './page-problem.ts';
 
@@ -61,8 +62,6 @@ const STREAMS_MAX = 48;
  * to get the current state.
  */
 const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
-/** The maximum number of keys in one response. */
-const KEYS_MAX = 1_000;
 const TEXT = 'text/plain; charset=utf-8';
 
 interface Result {
@@ -73,6 +72,18 @@ interface Result {
 const NOT_FOUND: Result = { status: 404, body: 'not found; see /\n' };
 const NOT_ALLOWED: Result = { status: 405, body: 'only GET and HEAD are allowed\n' };
 const CALL_PATH = '/console/ask';
+const STORE_LISTS: Readonly<Record<string, (request: ListRequest, node: VitalsSources) => Promise<object>>> = {
+  '/console/keys': listKeys,
+  '/console/locks': (request, { handle }) => {
+    const { leader, kind } = handle.view();
+    // Without a leader, reading the leases would block the response until the read times out. A non-member does not
+    // know whether there is a leader, so it always tries.
+    return listHeldResources(request, leader !== undefined || kind === 'non-member');
+  },
+  '/console/queues': (request, { wall }) => listQueues(request, wall()),
+  '/console/dead-letters': listDeadLetters,
+  '/console/schedules': listSchedules,
+};
 /** The paths that return data, which only the console page may read. */
 export const DATA_PATHS: readonly string[] = [
   CALL_PATH,
@@ -81,10 +92,8 @@ export const DATA_PATHS: readonly string[] = [
   '/console/routing',
   '/console/vitals',
   '/console/own',
-  '/console/rooms',
-  '/console/keys',
-  '/console/changed',
   '/console/events',
+  ...Object.keys(STORE_LISTS),
 ];
 /** The data paths that protected mode allows from any address. Each call through `CALL_PATH` is checked separately. */
 const PUBLIC_PATHS: readonly string[] = [
@@ -181,12 +190,11 @@ export class Console {
     if (path === '/console/routing') return sendResult(response, await this.#routing(request));
     if (path === '/console/vitals') return sendResult(response, await this.#readVitals(request));
     if (path === '/console/own') return sendResult(response, await this.#ownPart(request));
-    if (path === '/console/rooms') return sendResult(response, await this.#readLocks(request));
     if (path === '/console/events') return sendResult(response, await this.#events(request));
-    if (path === '/console/keys') return sendResult(response, await this.#keys(request));
-    if (path === '/console/changed') return sendResult(response, await this.#changed(request, response));
+    const list = STORE_LISTS[path];
+    if (list !== undefined) return sendResult(response, await list(this.#listRequest(response), this.#options));
     const file = await this.#options.files.read(path === '/' ? '/index.html' : path.slice('/console'.length));
-    return file === undefined ? sendText(response, NOT_FOUND) : this.#sendFile(request, response, file);
+    return file === undefined ? sendText(response, NOT_FOUND) : sendFile(request, response, file);
   }
 
   /** Closes all streams. */
@@ -231,43 +239,28 @@ export class Console {
   }
 
   /**
-   * Returns the most recent events, for example `?since=60000&limit=500`. `since` is the maximum age in milliseconds,
-   * or 0 for no limit. This bypasses the management port, whose handlers use several MiB of memory once they are
-   * loaded.
+   * Returns a page of the event history. This bypasses the management port, whose handlers use several MiB of memory
+   * once they are loaded.
    */
   async #events(request: IncomingMessage): Promise<object> {
-    const query = parseQuery(request);
-    const since = parseNumberParam(query, 'since');
-    const limit = parseNumberParam(query, 'limit');
-    const caller = { access: this.#access, caller: this.#callerOf(request) };
-    const from = since === 0 ? 0 : this.#options.wall() - since;
-    return { events: (await queryEventHistory(this.#options.history, caller, { from, kinds: [], limit })).events };
+    const reader = { access: this.#access, caller: this.#callerOf(request) };
+    return pageOfEvents(await readEventHistory(this.#options.history, reader), parseQuery(request).get('from') ?? '');
   }
 
-  #readLocks(request: IncomingMessage): Promise<object> {
-    const { leader, kind } = this.#options.handle.view();
-    // Without a leader, reading the leases would block the response until the read times out. A non-member does not
-    // know whether there is a leader, so it always tries.
-    const canReadLeases = leader !== undefined || kind === 'non-member';
-    return readHeldResources(this.#options.storeFor(this.#callerOf(request)), canReadLeases, this.#options.wall());
-  }
-
-  /** Lists the keys with a prefix, for example `?under=shop/&limit=100`. */
-  async #keys(request: IncomingMessage): Promise<object> {
-    const query = parseQuery(request);
-    const limit = Math.min(Math.max(1, parseNumberParam(query, 'limit')), KEYS_MAX);
-    return await listKeysForPage(this.#options.storeFor(this.#callerOf(request)), query.get('under') ?? '', limit);
-  }
-
-  /** Long-polls until a key with the given prefix changes, for example `?under=shop/&after=17`. */
-  async #changed(request: IncomingMessage, response: ServerResponse): Promise<{ readonly changed: boolean }> {
-    const query = parseQuery(request);
-    const prefix = query.get('under') ?? '';
-    const after = parseNumberParam(query, 'after');
+  /** Parses a query such as `?under=shop/&find=cart&from=c2hvcC9j`. */
+  #listRequest(response: ServerResponse): ListRequest {
+    const query = parseQuery(response.req);
+    const read = (name: string, encoding: BufferEncoding): string =>
+      binaryText(Buffer.from(query.get(name) ?? '', encoding));
     const gone = new AbortController();
     onClientDisconnect(response, () => gone.abort());
-    const store = this.#options.storeFor(this.#callerOf(request));
-    return { changed: await keysChanged(store, { prefix, after }, gone.signal) };
+    return {
+      store: this.#options.storeFor(this.#callerOf(response.req)),
+      prefix: read('under', 'utf8'),
+      find: read('find', 'utf8'),
+      from: read('from', 'base64url'),
+      signal: gone.signal,
+    };
   }
 
   async #refusal(request: IncomingMessage, path: string): Promise<Result | undefined> {
@@ -339,54 +332,43 @@ export class Console {
     });
     return 200;
   }
+}
 
-  #sendFile(request: IncomingMessage, response: ServerResponse, file: PageFile): number {
-    const isNotModified = request.headers['if-none-match'] === file.tag;
-    const acceptsGzip = request.headers['accept-encoding']?.includes('gzip') === true;
-    const body = acceptsGzip ? file.packed : file.plain();
-    response.writeHead(isNotModified ? 304 : 200, {
-      ...SAFE_HEADERS,
-      'Content-Security-Policy': this.#policy(),
-      'Content-Type': file.type,
-      'Cache-Control': 'no-cache',
-      ETag: file.tag,
-      Vary: 'Accept, Accept-Encoding',
-      ...(isNotModified ? {} : { 'Content-Length': body.length, ...(acceptsGzip && { 'Content-Encoding': 'gzip' }) }),
-    });
-    response.end(isNotModified || request.method === 'HEAD' ? undefined : body);
-    return isNotModified ? 304 : 200;
-  }
+/**
+ * The Content Security Policy. The page contacts other nodes only to check that they are up before it fails over to one
+ * of them. They cannot be listed, because they may join after the page has loaded.
+ */
+const POLICY: string = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "style-src 'self'",
+  "img-src 'self' data:",
+  "connect-src 'self' http://*:*/healthz",
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+  "require-trusted-types-for 'script'",
+].join('; ');
 
-  /**
-   * Returns the Content Security Policy. The page contacts other nodes only to check that they are up before it fails
-   * over to one of them.
-   */
-  #policy(): string {
-    const { handle, identity } = this.#options;
-    const scheme = identity === undefined || identity.plain === 'sent' ? 'http' : 'https';
-    const others = otherOrigins(handle.view(), scheme);
-    return [
-      "default-src 'none'",
-      "script-src 'self'",
-      "style-src 'self'",
-      "img-src 'self' data:",
-      `connect-src ${["'self'", ...others].join(' ')}`,
-      "base-uri 'none'",
-      "form-action 'none'",
-      "frame-ancestors 'none'",
-      "require-trusted-types-for 'script'",
-    ].join('; ');
-  }
+function sendFile(request: IncomingMessage, response: ServerResponse, file: PageFile): number {
+  const isNotModified = request.headers['if-none-match'] === file.tag;
+  const acceptsGzip = request.headers['accept-encoding']?.includes('gzip') === true;
+  const body = acceptsGzip ? file.packed : file.plain();
+  response.writeHead(isNotModified ? 304 : 200, {
+    ...SAFE_HEADERS,
+    'Content-Security-Policy': POLICY,
+    'Content-Type': file.type,
+    'Cache-Control': 'no-cache',
+    ETag: file.tag,
+    Vary: 'Accept, Accept-Encoding',
+    ...(isNotModified ? {} : { 'Content-Length': body.length, ...(acceptsGzip && { 'Content-Encoding': 'gzip' }) }),
+  });
+  response.end(isNotModified || request.method === 'HEAD' ? undefined : body);
+  return isNotModified ? 304 : 200;
 }
 
 function parseQuery({ url = '' }: IncomingMessage): URLSearchParams {
   return new URLSearchParams(url.replace(/^[^?]*/, ''));
-}
-
-function parseNumberParam(query: URLSearchParams, name: string): number {
-  const number = Number(query.get(name) ?? 0);
-  if (Number.isSafeInteger(number) && number >= 0) return number;
-  throw new PageProblem(`${name} must be a whole number`);
 }
 
 function sendResult(response: ServerResponse, body: object): number {

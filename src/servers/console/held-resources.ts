@@ -1,94 +1,95 @@
-/** Reads the holders of locks, elections and jobs, and the time left on their leases, for the console. */
-import { type ReadRange, summarizeJobs, SURVEYED_KEYS, surveyStore } from '../../api/recipe-survey.ts';
-import { utf8 } from '../../base/bytes.ts';
-import { prefixRange } from '../../model/kv/prefix-range.ts';
-import {
-  type Waiter,
-  type Resource,
-  findResources,
-  type ResourcesMessage,
-  type ReportedWaiter,
-  type ReportedResource,
-} from './view/lock-resources.ts';
+/** The console's list of locks, elections and running jobs, with their holders and the time left on their leases. */
+import { toText } from '../../api/recipe-survey.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
-import { type LeaseId, NO_LEASE } from '../../model/kv/kv.ts';
+import { binaryText } from '../../base/bytes.ts';
+import { type KeyValue, type LeaseId, NO_LEASE } from '../../model/kv/kv.ts';
+import { prefixRange } from '../../model/kv/prefix-range.ts';
+import { displayed, jobOf } from './store-lists.ts';
+import { type ListRequest, type ListRules, readPage, toBytes } from './store-pages.ts';
 import { callStore, readKeys } from './store-reads.ts';
+import type { ListPage } from './view/lists.ts';
+import {
+  holdStatuses,
+  parseResourceKey,
+  type ReportedResource,
+  type ReportedWaiter,
+  type Resource,
+} from './view/lock-resources.ts';
 
-const RESOURCES_MAX = 100;
-/** The maximum number of holders and waiters shown per resource. */
+/** The maximum number of holders and waiters shown per resource. The Keys view lists all of them. */
 const WAITERS_MAX = 8;
 /**
  * The maximum length of a displayed value. Processes normally store their name as the value, but it can be anything.
  */
 const TEXT_MAX = 200;
 
-/** Reads the resources and their holders. Rejects with an error whose message can be shown to users. */
-export async function readHeldResources(
-  store: StoreAccess,
-  canReadLeases: boolean,
-  now: number,
-): Promise<ResourcesMessage> {
-  const read: ReadRange = (query) => readKeys(store, query);
-  const survey = await surveyStore(read);
-  const keys = survey.keys.map(({ key, createRevision, lease }) => ({
-    key: decodeText(key),
-    createRevision,
-    lease: lease ?? NO_LEASE,
-  }));
-  const found = findResources(keys);
-  const resources = found.slice(0, RESOURCES_MAX);
-  const leaseIds = resources.flatMap(({ places }) => places.slice(0, WAITERS_MAX).map(({ lease }) => lease));
-  const shown = new Set(canReadLeases ? leaseIds : []);
-  // A process uses one lease for everything that it holds.
-  const leases = new Map(
-    await Promise.all([...shown].map(async (id) => [id, await readLeaseTime(store, id)] as const)),
-  );
-  const described = await Promise.all(resources.map((resource) => describeResource(store, resource, leases)));
-  const jobs = await summarizeJobs(read, survey, now, true);
-  const isComplete = survey.isComplete && resources.length === found.length;
-  return { rooms: described, ...jobs, firstKeys: isComplete ? 0 : SURVEYED_KEYS };
-}
+type LeaseTime = Pick<ReportedWaiter, 'leftSeconds' | 'ttlSeconds'>;
 
-interface LeaseTime {
-  readonly leftSeconds: number;
-  readonly ttlSeconds: number;
+export function listHeldResources(request: ListRequest, canReadLeases: boolean): Promise<ListPage<ReportedResource>> {
+  const { store, find } = request;
+  const queueOf = (key: string): string | undefined => {
+    const job = jobOf(key);
+    return job?.kind === 'queue' ? job.prefix : undefined;
+  };
+  const rules: ListRules = {
+    itemOf: (key, { lease = NO_LEASE }) => {
+      const resource = parseResourceKey(key, lease);
+      // A queue's consumers have keys that end in their lease ID, like those of an etcd lock.
+      if (resource === undefined || queueOf(key) !== undefined) return undefined;
+      return `${resource.namespace}/${resource.name}`.includes(find) ? resource.prefix : undefined;
+    },
+    skipOf: queueOf,
+  };
+  // A process uses one lease for everything that it holds.
+  const leases = new Map<LeaseId, Promise<LeaseTime>>();
+  const timeOf = (id: LeaseId): Promise<LeaseTime> => {
+    const time = leases.get(id) ?? (canReadLeases ? readLeaseTime(store, id) : Promise.resolve({}));
+    leases.set(id, time);
+    return time;
+  };
+  return readPage(request, rules, ({ kv: { key, lease = NO_LEASE } }) =>
+    describeResource(store, parseResourceKey(binaryText(key), lease) as Resource, timeOf),
+  );
 }
 
 async function describeResource(
   store: StoreAccess,
-  { prefix, places, ...resource }: Resource,
-  leases: ReadonlyMap<LeaseId, LeaseTime | undefined>,
+  { kind, namespace, name, prefix }: Resource,
+  timeOf: (id: LeaseId) => Promise<LeaseTime>,
 ): Promise<ReportedResource> {
-  const query = { limit: WAITERS_MAX + 1, target: 'createRevision', order: 'ascend' } as const;
-  const { kvs } = await readKeys(store, { ...prefixRange(utf8(prefix)), ...query, keysOnly: false, countOnly: false });
-  const values = new Map(kvs.map(({ key, value }) => [decodeText(key), decodeText(value).slice(0, TEXT_MAX)]));
-  const describeWaiter = ({ key, createRevision: token, standing, lease }: Waiter): ReportedWaiter => ({
-    key,
-    token,
-    standing,
-    by: values.get(key) ?? '',
-    leftSeconds: leases.get(lease)?.leftSeconds,
-    ttlSeconds: leases.get(lease)?.ttlSeconds,
+  const oldestFirst = { limit: WAITERS_MAX, target: 'createRevision', order: 'ascend' } as const;
+  const query = { ...prefixRange(toBytes(prefix)), ...oldestFirst, keysOnly: false, countOnly: false };
+  const { kvs, count } = await readKeys(store, query);
+  // The prefix of an etcd lock also covers the locks and keys whose names continue it.
+  const waiters = kvs.filter(
+    ({ key, lease = NO_LEASE }) => parseResourceKey(binaryText(key), lease)?.prefix === prefix,
+  );
+  const statuses = holdStatuses(
+    kind,
+    waiters.map(({ key }) => binaryText(key).slice(prefix.length)),
+  );
+  const describeWaiter = async (kv: KeyValue, at: number): Promise<ReportedWaiter> => ({
+    key: toText(kv.key),
+    keyBase64: Buffer.from(kv.key).toString('base64'),
+    token: kv.createRevision,
+    standing: statuses[at] ?? 'waits',
+    by: toText(kv.value.subarray(0, TEXT_MAX)),
+    ...(await timeOf(kv.lease ?? NO_LEASE)),
   });
   return {
-    ...resource,
-    places: places.slice(0, WAITERS_MAX).map(describeWaiter),
-    more: Math.max(0, places.length - WAITERS_MAX),
-    lastRun: values.get(`${prefix}last`) ?? '',
+    kind,
+    namespace: displayed(namespace),
+    name: displayed(name),
+    prefix: displayed(prefix),
+    places: await Promise.all(waiters.map(describeWaiter)),
+    more: count - kvs.length,
   };
 }
 
-/**
- * Returns a lease's remaining time, which the leader tracks. Returns undefined if there is no leader or the lease has
- * just expired.
- */
-async function readLeaseTime(store: StoreAccess, id: LeaseId): Promise<LeaseTime | undefined> {
+/** The leader tracks a lease's remaining time. It is unknown if there is no leader or the lease has just expired. */
+async function readLeaseTime(store: StoreAccess, id: LeaseId): Promise<LeaseTime> {
   const response = await callStore(store, { kind: 'readLease', id, withKeys: false }).catch(() => undefined);
   const lease = response?.result;
-  if (lease?.kind !== 'lease' || lease.remainingSeconds < 0) return undefined;
+  if (lease?.kind !== 'lease' || lease.remainingSeconds < 0) return {};
   return { leftSeconds: lease.remainingSeconds, ttlSeconds: lease.ttlSeconds };
-}
-
-function decodeText(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }

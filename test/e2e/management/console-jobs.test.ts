@@ -16,9 +16,11 @@ it('reports the backlog, the dead letters and the last errors', { skip: skipWith
   const options = { maxAttempts: 1, onError: () => undefined };
   const queue = shared.queue('mail', options);
   await Promise.all(Array.from({ length: 6_004 }, (_, at) => queue.put('x', { delayMs: at < 2 ? 3_600_000 : 0 })));
-  await (await queue.take()).fail(new Error('<b>bounced'));
+  const bounced = await queue.take();
+  await bounced.fail(new Error('<b>bounced'));
   await using _active = await queue.take();
   shared.schedule('report', '* * * * * *', () => Promise.reject(new Error('no paper')), options);
+  shared.schedule('yearly', '0 5 1 3 *', () => undefined);
 
   const url = `http://${await node.endpoint('ep.http')}`;
   const expected = [
@@ -37,8 +39,15 @@ it('reports the backlog, the dead letters and the last errors', { skip: skipWith
   context.setDefaultTimeout(E2E_TIMEOUT_MS);
   const page = await context.newPage();
   await page.goto(url);
-  await page.getByRole('link', { name: 'Locks', exact: true }).click();
+  await page.getByRole('link', { name: 'Queues', exact: true }).click();
   await page.getByRole('row', { name: /^mail in shop 6,000 1 2 1 <b>bounced$/ }).waitFor();
+  await page.getByRole('link', { name: '1', exact: true }).click();
+  await page.getByRole('row', { name: new RegExp(`^${bounced.id} 1 <b>bounced`) }).waitFor();
+  await page.getByRole('button', { name: /^Show the value/ }).click();
+  await page.locator('pre:text-is("x")').waitFor();
+  assert.deepEqual(await accessibilityFaults(page), []);
+  await page.getByRole('link', { name: 'Schedules', exact: true }).click();
   await page.getByRole('row', { name: /^report in shop .* no paper$/ }).waitFor();
+  await page.getByRole('row', { name: /^yearly in shop never \w+, March 1(, \d+)?, 05:00:00 0 none$/ }).waitFor();
   assert.deepEqual(await accessibilityFaults(page), []);
 });

@@ -31,6 +31,7 @@ it('counts, pages, searches and changes tasks', { skip: skipWithout('chromium') 
   await follow('Tasks');
   await row(/^checks stored 1 100,001 100,000 1 0 0 /);
   await follow('checks');
+  await page.getByText('100 of 100,001 tasks').waitFor();
   await follow('Next page');
   await row(/^site-000199 n2 running 0 /);
   await page.getByLabel('Only failing').click();

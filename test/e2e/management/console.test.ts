@@ -86,7 +86,19 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
   });
 
   it('has no accessibility violations', async () => {
-    for (const view of ['Members', 'Shards', 'Services', 'Tasks', 'Keys', 'Locks', 'Routing', 'Security', 'Overview']) {
+    for (const view of [
+      'Members',
+      'Shards',
+      'Services',
+      'Tasks',
+      'Keys',
+      'Locks',
+      'Queues',
+      'Schedules',
+      'Routing',
+      'Security',
+      'Overview',
+    ]) {
       await page.getByRole('link', { name: view, exact: true }).click();
       assert.deepEqual(await accessibilityFaults(page), [], view);
     }
@@ -101,7 +113,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     for (let tries = 0; tries < 5 && outcome !== 'Done.'; tries++) {
       await page.getByRole('button', { name: 'Set weight…', exact: true }).click();
       await page.getByText('funkctl shards set --weight n2=2').waitFor();
-      await page.getByText(/shards? will move|preview is unavailable/).waitFor();
+      await page.getByText(/shards? will move|moves are unavailable/).waitFor();
       if (tries === 0) assert.deepEqual(await accessibilityFaults(page), []);
       await page.getByRole('button', { name: 'Set weight', exact: true }).click();
       outcome = (await page.locator('dialog .done, dialog .failed').textContent()) ?? '';
@@ -129,8 +141,8 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     // Retry, because the leader may have just changed on a busy machine.
     for (let tries = 0; tries < 5; tries++) if ((await fetch(put, { method: 'POST', body })).ok) break;
     const steps = [
-      ['nav a:text-is("Keys")', 'a:text-is("config/")'],
-      ['a:text-is("config/")', 'tbody:focus-visible button'],
+      ['nav a:text-is("Keys")', 'a:has-text("config/")'],
+      ['a:has-text("config/")', 'section:focus-visible tbody button'],
       ['button:text-is("Show")', 'td:focus-visible pre:has-text("line")'],
     ] as const;
     for (const [pressed, shown] of steps) {
@@ -243,7 +255,17 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
   it('shows the lost quorum in every view', async () => {
     await page.locator('.shards .unserved').waitFor();
     assert.deepEqual(await accessibilityFaults(page), []);
-    for (const view of ['Members', 'Shards', 'Services', 'Keys', 'Locks', 'Routing', 'Security']) {
+    for (const view of [
+      'Members',
+      'Shards',
+      'Services',
+      'Keys',
+      'Locks',
+      'Queues',
+      'Schedules',
+      'Routing',
+      'Security',
+    ]) {
       await page.getByRole('link', { name: view, exact: true }).click();
       await page.locator(`nav a[aria-current]:text-is("${view}")`).waitFor();
       await page.locator('.strip.outage:has-text("No quorum")').waitFor();

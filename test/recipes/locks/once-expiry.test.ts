@@ -1,7 +1,6 @@
 /** Tests the records of `once` that expire. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { surveyStore } from '../../../src/api/recipe-survey.ts';
 import { coordination } from '../../../src/recipes.ts';
 import { reading } from '../../../src/recipes/store/store.ts';
 import { startCluster } from '../../../src/testing.ts';
@@ -37,7 +36,6 @@ describe('once with expireAfterMs', () => {
       await world.pass(100);
     }
     assert.ok(new Set((await records()).map(({ lease }) => lease)).size <= 4);
-    assert.deepEqual((await surveyStore((query) => connection.read(query))).keys, []);
     await world.pass(89_900, 1_000);
     assert.equal((await records()).length, 100);
     await world.pass(18_000, 1_000);

@@ -140,11 +140,11 @@ describe('the console on the HTTP port', () => {
     assert.equal(again.status, 304);
   });
 
-  it('allows the page to load only its own resources and to connect only to cluster nodes', async () => {
+  it('allows the page to load only its own resources and to probe only the health check of other hosts', async () => {
     const { port } = await serve();
     const policy = String((await ask(port, '/', BROWSER)).headers['content-security-policy']);
     assert.match(policy, /^default-src 'none'; script-src 'self'; style-src 'self';/);
-    assert.match(policy, /connect-src 'self' http:\/\/n2\.example:7950 http:\/\/n3\.example:7950;/);
+    assert.match(policy, /connect-src 'self' http:\/\/\*:\*\/healthz;/);
   });
 
   it('streams the full state first, and stays idle when no client is connected', async () => {

@@ -148,11 +148,10 @@ export class MapPlanner {
     if ('problem' in settings) return settings;
     const owners = active?.owners ?? [];
     const known = new Set([...owners, ...candidates.eligible].map(({ node }) => node));
-    const unknownNode = without.find((node) => !known.has(node));
+    // A member that has failed or is drained has no shards, so nothing would move without it.
+    const unknownNode = without.find((node) => !known.has(node) && !this.traits.has(node));
     if (unknownNode !== undefined)
-      return {
-        problem: `node ${unknownNode} owns no shards and is not eligible for any: check its id with funkctl members`,
-      };
+      return { problem: `node ${unknownNode} owns no shards and is not a member: check its id with funkctl members` };
     const removed = new Set(without);
     const removedOwners = new Set(owners.flatMap(({ node }, index) => (removed.has(node) ? [index] : [])));
     const remaining = (indexes: Iterable<number> = []): ReadonlySet<number> =>

@@ -5,8 +5,12 @@ import type { ManagementPermission } from '../../../model/security/access.ts';
 import type { Action } from '../view/actions.ts';
 import { countText } from '../view/times.ts';
 import { usePolled } from './use-polled.ts';
-import { callNode } from './calls.ts';
+import { callNode, NoResponseError } from './calls.ts';
 import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
+import { LoadState } from './load-state.tsx';
+
+/** This is a little longer than the node waits for the slowest action, which is a drain. */
+const ACTION_TIMEOUT_MS = 310_000;
 
 /** Returns true if the user has the permission and is viewing the live state rather than a past one. */
 export function useHasPermission(permission: ManagementPermission): boolean {
@@ -43,7 +47,7 @@ export function ActionCell({ action }: { readonly action: Action | undefined }):
 }
 
 type Progress =
-  | { readonly kind: 'confirming' | 'working' | 'done'; readonly note?: string }
+  | { readonly kind: 'confirming' | 'working' | 'done' | 'unknown'; readonly note?: string }
   | { readonly kind: 'failed'; readonly problem: string };
 
 /**
@@ -61,6 +65,8 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   const dialog = useRef<HTMLDialogElement>(null);
   const closer = useRef<HTMLButtonElement>(null);
   const labels = useNodeLabels();
+  const { clusterState } = usePageState();
+  const outlook = clusterState && action.outlook?.(clusterState);
   const [typed, setTyped] = useState('');
   const [progress, setProgress] = useState<Progress>({ kind: 'confirming' });
   useEffect(() => dialog.current?.showModal(), []);
@@ -68,7 +74,9 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
     // Move the focus, because the pressed button is about to disappear.
     closer.current?.focus();
     setProgress({ kind: 'working' });
-    const call = callNode<{ readonly succeeded?: boolean; readonly note?: string }>(action.method, action.request);
+    const call = callNode<{ readonly succeeded?: boolean; readonly note?: string }>(action.method, action.request, {
+      signal: AbortSignal.timeout(ACTION_TIMEOUT_MS),
+    });
     call
       .finally(() => store.notePerformed())
       .then(
@@ -78,19 +86,26 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
               ? { kind: 'failed', problem: action.unlessSucceeded }
               : { kind: 'done', note },
           ),
-        (error: Error) => setProgress({ kind: 'failed', problem: error.message }),
+        (error: Error) =>
+          setProgress(
+            error instanceof NoResponseError ? { kind: 'unknown' } : { kind: 'failed', problem: error.message },
+          ),
       );
   };
+  const isOffered = progress.kind === 'confirming' && outlook?.severity !== 'impossible';
   const isReady = action.typed === undefined || typed === action.typed;
   return (
     <dialog ref={dialog} onClose={onClose} aria-labelledby="action">
       <h2 id="action">{action.name}</h2>
       <p>{labels.inText(action.text)}</p>
-      {action.plan !== undefined && progress.kind === 'confirming' && <Plan request={action.plan} />}
+      {outlook !== undefined && progress.kind === 'confirming' && (
+        <p class={`outlook ${outlook.severity}`}>{labels.inText(outlook.text)}</p>
+      )}
+      {action.plan !== undefined && isOffered && <Plan request={action.plan} />}
       <p class="same">
         Equivalent command: <code>{action.command}</code>
       </p>
-      {action.typed !== undefined && progress.kind === 'confirming' && (
+      {action.typed !== undefined && isOffered && (
         <label class="typed">
           Type {action.typed} to confirm
           <input
@@ -104,13 +119,14 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
       <p role="status" class={progress.kind}>
         {progress.kind === 'working' && 'In progress…'}
         {progress.kind === 'done' && (progress.note ? `Done, but ${progress.note}.` : 'Done.')}
+        {progress.kind === 'unknown' && 'The node did not respond, so the action may or may not have taken effect.'}
         {progress.kind === 'failed' && `The action failed: ${progress.problem}`}
       </p>
       <div class="buttons">
         <button ref={closer} type="button" class="action" onClick={() => dialog.current?.close()}>
           {progress.kind === 'confirming' ? 'Cancel' : 'Close'}
         </button>
-        {progress.kind === 'confirming' && (
+        {isOffered && (
           <button
             type="button"
             class={action.typed === undefined ? 'main' : 'main grave'}
@@ -133,51 +149,59 @@ interface PlanResponse {
 
 /** The plan is refreshed at this interval, because the cluster may change while the user decides. */
 const PLAN_MS = 4_000;
-/** The maximum number of rows in the table of changes. */
-const NODES_MAX = 12;
 
 function Plan({ request }: { readonly request: object }): JSX.Element {
-  const labels = useNodeLabels();
-  const { clusterState } = usePageState();
-  const { response, problem } = usePolled<PlanResponse>(() => callNode('funk.v1.Node/PlanShards', request), {
-    inputs: [JSON.stringify(request)],
+  const polled = usePolled((signal) => callNode<PlanResponse>('funk.v1.Node/PlanShards', request, { signal }), {
+    subject: JSON.stringify(request),
     everyMs: PLAN_MS,
   });
-  if (problem !== undefined) return <p class="quiet">The preview is unavailable: {problem}</p>;
-  if (response === undefined) return <p class="quiet">Loading the preview…</p>;
+  if (polled.response === undefined && polled.problem === undefined) return <p class="quiet">Loading the preview…</p>;
+  return (
+    <>
+      <LoadState polled={polled} what="The planned moves" />
+      {polled.response !== undefined && <PlannedMoves response={polled.response} />}
+    </>
+  );
+}
+
+function PlannedMoves({ response }: { readonly response: PlanResponse }): JSX.Element {
+  const labels = useNodeLabels();
+  const { clusterState } = usePageState();
+  // Shards can move without changing any node's count, as they do when some are pinned.
   const changed = response.nodes.filter(({ before, after }) => before !== after);
-  if (changed.length === 0) return <p>No shards will move.</p>;
   return (
     <div class="plan">
-      {clusterState !== undefined && clusterState.node.pauses.length > 0 && (
+      {response.moved > 0 && clusterState !== undefined && clusterState.node.pauses.length > 0 && (
         <p>Moves are paused, so voluntary moves will wait until the pause ends.</p>
       )}
       {response.moved === 0 ? (
-        <p>No shards will move, but the shard counts will change:</p>
+        <p>No shards will move{changed.length === 0 ? '.' : ', but the shard counts will change:'}</p>
       ) : (
         <p>
-          <b>{countText(response.moved)}</b> {response.moved === 1 ? 'shard' : 'shards'} will move:
+          <b>{countText(response.moved)}</b> {response.moved === 1 ? 'shard' : 'shards'} will move
+          {changed.length === 0 ? ', and each node keeps its number of shards.' : ':'}
         </p>
       )}
-      <table>
-        <thead>
-          <tr>
-            <th scope="col">Node</th>
-            <th scope="col">Shards now</th>
-            <th scope="col">Shards after</th>
-          </tr>
-        </thead>
-        <tbody>
-          {changed.slice(0, NODES_MAX).map(({ nodeId, before, after }) => (
-            <tr key={nodeId}>
-              <th scope="row">{labels.of(nodeId)}</th>
-              <td>{countText(before)}</td>
-              <td>{countText(after)}</td>
+      {changed.length > 0 && (
+        <table>
+          <thead>
+            <tr>
+              <th scope="col">Node</th>
+              <th scope="col">Shards now</th>
+              <th scope="col">Shards after</th>
             </tr>
-          ))}
-        </tbody>
-      </table>
-      {changed.length > NODES_MAX && <p class="quiet">and {changed.length - NODES_MAX} more nodes</p>}
+          </thead>
+          <tbody>
+            {changed.map(({ nodeId, before, after }) => (
+              <tr key={nodeId}>
+                <th scope="row">{labels.of(nodeId)}</th>
+                <td>{countText(before)}</td>
+                <td>{countText(after)}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
       {response.notes.map((note) => (
         <p key={note}>{note}</p>
       ))}

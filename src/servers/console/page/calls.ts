@@ -10,40 +10,43 @@ export interface PageCaller {
   readonly why: string;
 }
 
-/**
- * Calls a gRPC method, such as `funk.v1.Node/Drain`, on `node`, which defaults to the node that serves the page. On
- * failure, it rejects with a human-readable error.
- */
-export async function callNode<Response>(method: string, request: object, node?: string): Promise<Response> {
-  const response = await fetch('console/ask', {
+/** The node could not be reached, or did not respond in time. Any other error is the node's own refusal. */
+export class NoResponseError extends Error {}
+
+interface CallOptions {
+  readonly signal: AbortSignal;
+  /** The node to call. The default is the node that serves the page. */
+  readonly node?: string;
+}
+
+/** Calls a gRPC method, such as `funk.v1.Node/Drain`. On failure, it rejects with a human-readable error. */
+export async function callNode<Response>(
+  method: string,
+  request: object,
+  { signal, node }: CallOptions,
+): Promise<Response> {
+  const post = {
     method: 'POST',
     headers: { 'Content-Type': 'application/json' },
     body: JSON.stringify({ method, request, node }),
-  }).catch(() => undefined);
-  if (response === undefined)
-    throw new Error('the node did not respond, so the request may or may not have taken effect');
-  const text = await response.text();
-  // Errors from the HTTP server itself are plain text.
-  if (!text.startsWith('{')) throw new Error(text.trim());
-  const parsed = JSON.parse(text) as { readonly response?: Response; readonly problem?: string };
-  if (parsed.response === undefined) throw new Error(parsed.problem ?? 'the node returned an empty response');
-  return parsed.response;
+  };
+  return (await fetchFromNode<{ readonly response: Response }>('console/ask', signal, post)).response;
 }
 
 /** Fetches JSON from the node. On failure, it rejects with a human-readable error. */
-export async function fetchFromNode<Response extends object>(path: string, signal?: AbortSignal): Promise<Response> {
-  const response = await fetch(path, { cache: 'no-store', signal: signal ?? null }).catch(() => undefined);
-  if (response === undefined) throw new Error('the node is not responding');
-  const text = await response.text();
-  if (!text.startsWith('{')) throw new Error(text.trim());
+export async function fetchFromNode<Response extends object>(
+  path: string,
+  signal: AbortSignal,
+  init: RequestInit = {},
+): Promise<Response> {
+  const text = await fetch(path, { ...init, cache: 'no-store', signal })
+    .then((response) => response.text())
+    .catch(() => Promise.reject(new NoResponseError('the node is not responding')));
+  // Errors from the HTTP server itself are plain text.
+  if (!text.startsWith('{')) throw new Error(text.trim() || 'the node returned an empty response');
   const parsed = JSON.parse(text) as Response & { readonly problem?: string };
   if (parsed.problem !== undefined) throw new Error(parsed.problem);
   return parsed;
-}
-
-export async function readJson<Response>(path: string): Promise<Response | undefined> {
-  const response = await fetch(path, { cache: 'no-store' }).catch(() => undefined);
-  return response?.ok === true ? ((await response.json()) as Response) : undefined;
 }
 
 /** Decodes base64 to text. Returns undefined for binary data. */

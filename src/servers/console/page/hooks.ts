@@ -56,7 +56,7 @@ export interface PageRoute {
 }
 
 export function parseRoute(hash: string): PageRoute {
-  const [path = '', query = ''] = hash.replace(/^#\/?/, '').split('?');
+  const [path = '', query = ''] = hash.replace(/^#\/?/, '').split(/\?(.*)/s);
   const [view = '', name = ''] = path.split('/');
   return { view, name: decoded(name), query: new URLSearchParams(query) };
 }
@@ -69,12 +69,27 @@ function decoded(text: string): string {
   }
 }
 
+/** Returns the link to a route with some parameters changed. An empty value removes a parameter. */
+export function hrefWith({ view, name, query }: PageRoute, changes: Readonly<Record<string, string>>): string {
+  const fields = Object.entries({ ...Object.fromEntries(query), ...changes }).filter(([, value]) => value !== '');
+  const path = name === '' ? view : `${view}/${encodeURIComponent(name)}`;
+  return fields.length === 0 ? `#/${path}` : `#/${path}?${new URLSearchParams(fields)}`;
+}
+
+/** Replaces the current history entry, so that typing does not fill the browser history. */
+export function replaceRoute(href: string): void {
+  history.replaceState(null, '', href);
+  dispatchEvent(new HashChangeEvent('hashchange'));
+}
+
 export function useRoute(): PageRoute {
-  const [currentRoute, setPlace] = useState(parseRoute(location.hash));
+  const [hash, setHash] = useState(location.hash);
   useEffect(() => {
-    const follow = (): void => setPlace(parseRoute(location.hash));
+    const follow = (): void => setHash(location.hash);
+    // The route may have changed between the render and this effect.
+    follow();
     addEventListener('hashchange', follow);
     return () => removeEventListener('hashchange', follow);
   }, []);
-  return currentRoute;
+  return parseRoute(hash);
 }

@@ -6,6 +6,7 @@ import { findOutage } from '../view/outage.ts';
 import { ProposedAction } from './action-button.tsx';
 import { Freshness, LinkState, OutageBanner } from './banners.tsx';
 import { PageContext, usePageState, useRoute } from './hooks.ts';
+import { QueuesView, SchedulesView } from './jobs.tsx';
 import { keepFocus } from './keep-focus.ts';
 import { KeysView } from './keys.tsx';
 import { LocksView } from './locks.tsx';
@@ -27,6 +28,8 @@ const VIEWS: readonly (readonly [view: string, title: string])[] = [
   ['tasks', 'Tasks'],
   ['keys', 'Keys'],
   ['locks', 'Locks'],
+  ['queues', 'Queues'],
+  ['schedules', 'Schedules'],
   ['routing', 'Routing'],
   ['security', 'Security'],
 ];
@@ -82,6 +85,10 @@ function View({ view }: { readonly view: string }): JSX.Element {
       return <KeysView />;
     case 'locks':
       return <LocksView />;
+    case 'queues':
+      return <QueuesView />;
+    case 'schedules':
+      return <SchedulesView />;
     case 'routing':
       return <RoutingView />;
     case 'security':

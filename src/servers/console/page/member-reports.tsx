@@ -9,8 +9,9 @@ import type { NodeLabels } from '../view/node-labels.ts';
 import { formatDuration } from '../../../model/text/durations.ts';
 import { countText, formatExpiry } from '../view/times.ts';
 import { type PolledResult, usePolled } from './use-polled.ts';
-import { callNode } from './calls.ts';
+import { callNode, NoResponseError } from './calls.ts';
 import { useNodeLabels } from './hooks.ts';
+import { LoadState } from './load-state.tsx';
 
 /** The polling interval. It is long because each request requires a connection between two nodes. */
 const POLL_INTERVAL_MS = 10_000;
@@ -35,21 +36,18 @@ interface Status {
 
 export function SelfReport({ name }: { readonly name: string }): JSX.Element {
   const labels = useNodeLabels();
-  const { response, problem } = usePolled(
-    () => callNode<{ status: Status }>('funk.v1.Node/GetStatus', {}, name).then(({ status }) => status),
-    { inputs: [name], everyMs: POLL_INTERVAL_MS },
+  const polled = usePolled(
+    (signal) => callNode<{ status: Status }>('funk.v1.Node/GetStatus', {}, { signal, node: name }),
+    { subject: name, everyMs: POLL_INTERVAL_MS },
   );
   return (
     <div>
       <h2>Reported by this member</h2>
-      {problem !== undefined ? (
-        <p class="failed">Failed to load its status: {problem}</p>
-      ) : response === undefined ? (
-        <p class="quiet">Loading…</p>
-      ) : (
+      <LoadState polled={polled} />
+      {polled.response !== undefined && (
         <table class="pairs">
           <tbody>
-            {statusRows(response, labels).map(([title, text]) => (
+            {statusRows(polled.response.status, labels).map(([title, text]) => (
               <tr key={title}>
                 <th scope="row">{title}</th>
                 <td>{text}</td>
@@ -96,8 +94,8 @@ interface ReportedMember {
   readonly heardMsAgo: number;
 }
 
-async function queryWitness(name: string, about: string): Promise<Witness> {
-  const trip = callNode<{ seconds: number }>('funk.v1.Node/RoundTrip', { from: name, to: about }).then(
+async function queryWitness(name: string, about: string, signal: AbortSignal): Promise<Witness> {
+  const trip = callNode<{ seconds: number }>('funk.v1.Node/RoundTrip', { from: name, to: about }, { signal }).then(
     ({ seconds }) => seconds,
     () => undefined,
   );
@@ -105,11 +103,12 @@ async function queryWitness(name: string, about: string): Promise<Witness> {
     const { members } = await callNode<{ members: ReportedMember[] }>(
       'funk.v1.Node/ListMembers',
       { name: escapeRegExp(about) },
-      name,
+      { signal, node: name },
     );
     const [found] = members;
     return { name, state: found?.serfState, heardMsAgo: found?.heardMsAgo ?? -1, seconds: await trip };
   } catch (error) {
+    if (error instanceof NoResponseError) throw error;
     const problem = errorMessage(error);
     return { name, state: undefined, heardMsAgo: -1, seconds: await trip, problem };
   }
@@ -140,12 +139,13 @@ export function PeerReports({
   const witnesses = chooseWitnesses(clusterState, name);
   const labels = useNodeLabels();
   const reports: PolledResult<readonly Witness[]> = usePolled(
-    () => Promise.all(witnesses.map((witness) => queryWitness(witness, name))),
-    { inputs: [name, witnesses.join()], everyMs: POLL_INTERVAL_MS },
+    (signal) => Promise.all(witnesses.map((witness) => queryWitness(witness, name, signal))),
+    { subject: name, refreshOn: witnesses.join(), everyMs: POLL_INTERVAL_MS },
   );
   return (
     <div>
       <h2>Seen by other members</h2>
+      <LoadState polled={reports} />
       {witnesses.length === 0 ? (
         <p class="quiet">No other nodes are available.</p>
       ) : (

@@ -75,7 +75,10 @@ export function MemberView(): JSX.Element | null {
         <div>
           <dt>Shards</dt>
           <dd>{countText(row.shards)}</dd>
-          <dd class="note">of {countText(clusterState.map?.shardCount ?? 0)}</dd>
+          <dd class="note">
+            of {countText(clusterState.map?.shardCount ?? 0)}
+            {clusterState.node.settings?.excluded.includes(row.name) && ', excluded'}
+          </dd>
         </div>
         <div>
           <dt>Gossip address</dt>
@@ -97,7 +100,6 @@ export function MemberView(): JSX.Element | null {
 function Actions({ row, clusterState }: { readonly row: MemberRow; readonly clusterState: ClusterState }): JSX.Element {
   const [weight, setWeight] = useState('');
   const { caller } = usePageState();
-  const { permit } = clusterState.node;
   const mayOperate = caller?.rights.includes('operate') === true;
   return (
     <div class="actions">
@@ -116,7 +118,7 @@ function Actions({ row, clusterState }: { readonly row: MemberRow; readonly clus
         </label>
       )}
       {Number(weight) > 0 && <ActionButton action={weightAction(row.name, Number(weight))} />}
-      {actionsFor(row, permit?.node === row.name ? permit.holder : undefined).map((action) => (
+      {actionsFor(row, clusterState.node).map((action) => (
         <ActionButton key={action.name} action={action} />
       ))}
     </div>

@@ -14,7 +14,8 @@ import {
 import { formatDuration } from '../../../model/text/durations.ts';
 import { countText, msText } from '../view/times.ts';
 import { bytesText, DASH, leaseText, type Vitals, VITALS_NAMES_MAX } from '../view/vitals.ts';
-import { usePageState, useRoute } from './hooks.ts';
+import { hrefWith, replaceRoute, usePageState, useRoute } from './hooks.ts';
+import { LoadState } from './load-state.tsx';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
 import { NodeLink } from './node-name.tsx';
 import { Rows } from './rows.tsx';
@@ -39,7 +40,9 @@ const TITLES: readonly (readonly [column: Column, title: string])[] = [
 
 export function MembersView(): JSX.Element | null {
   const { clusterState } = usePageState();
-  const { query } = useRoute();
+  const route = useRoute();
+  const { query } = route;
+  const goTo = (changes: Readonly<Record<string, string>>): void => replaceRoute(hrefWith(route, changes));
   const find = query.get('find') ?? '';
   const by = query.get('by') ?? 'name';
   const column = TITLES.find(([name]) => name === by.replace(/^-/, ''))?.[0] ?? 'name';
@@ -51,10 +54,11 @@ export function MembersView(): JSX.Element | null {
   const found = useMemo(() => filterMemberRows(all, find), [all, find]);
   const [visibleNames, setVisibleNames] = useState<readonly string[]>([]);
   const isFew = found.length <= VITALS_NAMES_MAX;
-  const vitals = useVitals(
+  const polled = useVitals(
     isFew && isVitalsColumn(column) ? found.map(({ name }) => name) : visibleNames,
     POLL_INTERVAL_MS,
   );
+  const vitals = polled.response;
   const rows = useMemo(
     () => sortMemberRows(found, { column, isDown: isDescending }, vitals),
     [found, column, isDescending, vitals],
@@ -76,14 +80,15 @@ export function MembersView(): JSX.Element | null {
           id="find"
           type="search"
           value={find}
-          placeholder="web  zone:a  rack=7  -status:alive"
+          placeholder="web  zone:a  rack=7  -state:alive"
           autocomplete="off"
           spellcheck={false}
-          onInput={({ currentTarget }) => goTo({ find: currentTarget.value, by })}
+          onInput={({ currentTarget }) => goTo({ find: currentTarget.value })}
         />
         <output class="quiet">Rows must match every term. The filter is saved in the URL.</output>
       </div>
       <CurrentOnlyNotice what="The lease age, loop delay, free disk and version columns" />
+      <LoadState polled={polled} what="Lease age, loop delay, free disk and version" />
       {isVitalsColumn(column) && !isFew && (
         <p class="present" role="status">
           This column is loaded only for visible rows. To sort by it, filter the table down to {VITALS_NAMES_MAX} rows
@@ -106,7 +111,7 @@ export function MembersView(): JSX.Element | null {
               >
                 <button
                   type="button"
-                  onClick={() => goTo({ find, by: name === column && !isDescending ? `-${name}` : name })}
+                  onClick={() => goTo({ by: name === column && !isDescending ? `-${name}` : name })}
                 >
                   {title}
                   <span aria-hidden="true">{name !== column ? '' : isDescending ? ' ▾' : ' ▴'}</span>
@@ -119,7 +124,7 @@ export function MembersView(): JSX.Element | null {
         {(row) => (
           <MemoizedCells
             row={row}
-            vitals={row.status === 'alive' ? vitals.get(row.name) : null}
+            vitals={row.status === 'alive' ? vitals?.get(row.name) : null}
             now={clusterState.now}
           />
         )}
@@ -202,11 +207,4 @@ function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JS
       </div>
     </>
   );
-}
-
-/** Replaces the current history entry, so that typing does not fill the browser history. */
-function goTo({ find, by }: { readonly find: string; readonly by: string }): void {
-  const query = new URLSearchParams({ ...(find !== '' && { find }), ...(by !== 'name' && { by }) }).toString();
-  history.replaceState(null, '', `#/members${query === '' ? '' : `?${query}`}`);
-  dispatchEvent(new HashChangeEvent('hashchange'));
 }

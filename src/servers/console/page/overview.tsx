@@ -172,7 +172,7 @@ function PolledFacts({ clusterState: { node, members, wall } }: { readonly clust
   const labels = useNodeLabels();
   const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);
   const names = [...new Set([node.id, ...node.voters, ...nodes.slice(0, VITALS_NAMES_MAX).map(({ name }) => name)])];
-  const known = new Map([...useVitals(names, VITALS_MS)].filter(([name]) => names.includes(name)));
+  const known = new Map([...(useVitals(names, VITALS_MS).response ?? [])].filter(([name]) => names.includes(name)));
   const reportedVersions = [...known.values()].flatMap((vitals) => vitals?.version ?? []);
   const versions = [...new Set([node.version, ...reportedVersions])].sort();
   const coverage =

@@ -20,13 +20,12 @@ import { formatDuration } from '../../../model/text/durations.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton, ActionCell, useHasPermission } from './action-button.tsx';
 import { useNodeLabels, usePageState, useElapsedSince } from './hooks.ts';
+import { LoadState } from './load-state.tsx';
 import { PlainTable } from './plain-table.tsx';
 import { useLoad } from './use-vitals.ts';
 import { shardCountWarning } from '../../../model/shards/shard-count-warning.ts';
 
 const SHARDS_MAX = 65_535;
-/** The maximum number of nodes in the list of loads, which starts with the busiest. */
-const LOADS_MAX = 60;
 /** The selectable durations in milliseconds, keyed by their `funkctl` notation. */
 const PAUSE_DURATIONS: Readonly<Record<string, number>> = {
   '15m': 900_000,
@@ -127,7 +126,8 @@ function Pauses({ clusterState: { node, now } }: { readonly clusterState: Cluste
 
 function Load(): JSX.Element {
   const labels = useNodeLabels();
-  const { state, nodes, hottest } = useLoad(true);
+  const polled = useLoad(true);
+  const { state, nodes = [], hottest = [] } = polled.response ?? {};
   const mean = nodes.reduce((sum, { load }) => sum + load, 0) / nodes.length;
   const cells = (load: number): JSX.Element => (
     <>
@@ -136,9 +136,10 @@ function Load(): JSX.Element {
     </>
   );
   const heads = ['Load per second', 'Of the mean node'];
-  const busiest = [...nodes].sort((a, b) => b.load - a.load).slice(0, LOADS_MAX);
+  const busiest = [...nodes].sort((a, b) => b.load - a.load);
   return (
-    <Part title="Load" text={`Shards are placed by load: ${state}.`}>
+    <Part title="Load" text={`Shards are placed by load${state === undefined ? '' : `: ${state}`}.`}>
+      <LoadState polled={polled} />
       {mean > 0 && (
         <>
           <PlainTable heads={['Node', ...heads]}>
@@ -280,7 +281,7 @@ function Weights({ settings: { weights, excluded } }: SettingsProps): JSX.Elemen
           {isEven
             ? 'All nodes use the weight that they were started with.'
             : 'The weights of these nodes are overridden.'}{' '}
-          To change a weight, select the node under <a href="#/members">Members</a>.
+          To change a weight or exclude a node, select it under <a href="#/members">Members</a>.
         </>
       }
     >

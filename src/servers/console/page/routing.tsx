@@ -13,6 +13,7 @@ import { usePolled } from './use-polled.ts';
 import { fetchFromNode } from './calls.ts';
 import { Fact } from './fact.tsx';
 import { useNodeLabels, usePageState, useRoute } from './hooks.ts';
+import { LoadState } from './load-state.tsx';
 import { PlainTable } from './plain-table.tsx';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
 
@@ -62,19 +63,31 @@ export function RoutingView(): JSX.Element | null {
 
 function Flows({ from }: { readonly from: string }): JSX.Element {
   const samples = useRef<readonly RoutingSample[]>([]);
-  const labels = useNodeLabels();
-  const { response, problem } = usePolled(
-    async () => {
-      const stats = await fetchFromNode<RoutingStats>(`console/routing?name=${encodeURIComponent(from)}`);
+  const polled = usePolled(
+    async (signal) => {
+      const stats = await fetchFromNode<RoutingStats>(`console/routing?name=${encodeURIComponent(from)}`, signal);
       const sample = { at: performance.now(), stats };
       samples.current = [...samples.current, sample].slice(-SAMPLES_MAX);
       return { stats, flows: flowsBetween(samples.current[0], sample) };
     },
-    { inputs: [], everyMs: POLL_INTERVAL_MS },
+    { everyMs: POLL_INTERVAL_MS },
   );
-  if (problem !== undefined) return <p class="failed">Failed to load the request statistics: {problem}.</p>;
-  if (response === undefined) return <p class="quiet">Loading…</p>;
-  const { stats, flows } = response;
+  return (
+    <>
+      <LoadState polled={polled} />
+      {polled.response !== undefined && <FlowTable from={from} {...polled.response} />}
+    </>
+  );
+}
+
+interface FlowTableProps {
+  readonly from: string;
+  readonly stats: RoutingStats;
+  readonly flows: readonly Flow[];
+}
+
+function FlowTable({ from, stats, flows }: FlowTableProps): JSX.Element {
+  const labels = useNodeLabels();
   if (flows.length === 0) return <p class="quiet">No requests have been routed through {labels.of(from)}.</p>;
   const { waiting, waits, retries, refusals } = stats;
   const most = Math.max(1, ...flows.map(({ perSecond = 0 }) => perSecond));

@@ -1,16 +1,18 @@
 /** Admin-only lists of users and their permissions, and of voter certificates and their expiry times. */
 import type { ComponentChildren, JSX } from 'preact';
 import { MANAGEMENT_ROLES, type ManagementPermission } from '../../../model/security/access.ts';
+import { formatDuration } from '../../../model/text/durations.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
-import { formatExpiry } from '../view/times.ts';
+import { countText, formatExpiry } from '../view/times.ts';
 import { type PolledResult, usePolled } from './use-polled.ts';
-import { callNode } from './calls.ts';
-import { useNodeLabels } from './hooks.ts';
+import { callNode, NoResponseError } from './calls.ts';
+import { useElapsedSince, useNodeLabels } from './hooks.ts';
+import { LoadState } from './load-state.tsx';
 import { PlainTable } from './plain-table.tsx';
 
 /** Every admin request is recorded in the audit log, so these lists are fetched once and then only on demand. */
-export const FETCH_ONCE = { inputs: [], everyMs: 0 } as const;
+export const FETCH_ONCE = { everyMs: 0 } as const;
 
 const PERMISSIONS: readonly ManagementPermission[] = ['admin', 'operate', 'read'];
 const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
@@ -24,18 +26,20 @@ interface ReloadableListProps {
 }
 
 export function ReloadableList({ title, polled, heads, children }: ReloadableListProps): JSX.Element {
-  const { response, problem, again } = polled;
+  const { response, at, again } = polled;
+  const age = useElapsedSince(at);
   return (
     <>
       <div class="head below">
         <h2>{title}</h2>
-        <button type="button" class="action small" aria-label={`Refresh: ${title}`} onClick={again}>
-          Refresh
-        </button>
+        <p class="quiet">
+          {response !== undefined && `${countText(response.length)} total, loaded ${formatDuration(age, 'short')} ago `}
+          <button type="button" class="action small" aria-label={`Refresh: ${title}`} onClick={again}>
+            Refresh
+          </button>
+        </p>
       </div>
-      {problem !== undefined && <p role="alert">{problem}</p>}
-      {response === undefined && problem === undefined && <p class="quiet">Loading…</p>}
-      {response?.length === 0 && <p class="quiet">None.</p>}
+      <LoadState polled={polled} />
       {response !== undefined && response.length > 0 && <PlainTable heads={heads}>{children}</PlainTable>}
     </>
   );
@@ -62,7 +66,7 @@ function highestPermission({ roles }: User): ManagementPermission | undefined {
 }
 
 export function UserList(): JSX.Element {
-  const polled = usePolled(() => callNode<Users>('funk.v1.Security/ListUsers', {}), FETCH_ONCE);
+  const polled = usePolled((signal) => callNode<Users>('funk.v1.Security/ListUsers', {}, { signal }), FETCH_ONCE);
   const { users = [], roles = [] } = polled.response ?? {};
   const keysOf = new Map(roles.map(({ name, keys }) => [name, keys]));
   return (
@@ -101,11 +105,12 @@ interface StatusResponse {
   readonly status: { readonly certificateEndsInMs: number; readonly certificateIsOverdue: boolean };
 }
 
-async function fetchCertificate(name: string): Promise<Certificate> {
+async function fetchCertificate(name: string, signal: AbortSignal): Promise<Certificate> {
   try {
-    const { status } = await callNode<StatusResponse>('funk.v1.Node/GetStatus', {}, name);
+    const { status } = await callNode<StatusResponse>('funk.v1.Node/GetStatus', {}, { signal, node: name });
     return { name, endsInMs: status.certificateEndsInMs, isOverdue: status.certificateIsOverdue };
   } catch (error) {
+    if (error instanceof NoResponseError) throw error;
     return { name, endsInMs: 0, isOverdue: false, problem: errorMessage(error) };
   }
 }
@@ -113,8 +118,8 @@ async function fetchCertificate(name: string): Promise<Certificate> {
 /** Lists the voters' certificates in order of expiry, soonest first. */
 export function CertificateList({ clusterState }: { readonly clusterState: ClusterState }): JSX.Element {
   const labels = useNodeLabels();
-  const polled = usePolled(async () => {
-    const found = await Promise.all(clusterState.node.voters.map(fetchCertificate));
+  const polled = usePolled(async (signal) => {
+    const found = await Promise.all(clusterState.node.voters.map((name) => fetchCertificate(name, signal)));
     return found.sort((a, b) => a.endsInMs - b.endsInMs);
   }, FETCH_ONCE);
   return (

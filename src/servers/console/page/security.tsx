@@ -83,10 +83,10 @@ function revokeAction({ id }: Token): Action {
 }
 
 function Tokens(): JSX.Element {
-  const { performed } = usePageState();
   const polled = usePolled(
-    () => callNode<{ tokens: Token[] }>('funk.v1.Security/ListTokens', {}).then(({ tokens }) => tokens),
-    { ...FETCH_ONCE, inputs: [performed] },
+    (signal) =>
+      callNode<{ tokens: Token[] }>('funk.v1.Security/ListTokens', {}, { signal }).then(({ tokens }) => tokens),
+    FETCH_ONCE,
   );
   const heads = ['ID', 'Issued for', 'Expires', ...(useHasPermission('admin') ? ['Action'] : [])];
   return (
@@ -118,8 +118,8 @@ interface AuditEntry {
 function Audit(): JSX.Element {
   const labels = useNodeLabels();
   const polled = usePolled(
-    () =>
-      callNode<{ entries: AuditEntry[] }>('funk.v1.Security/ReadAudit', { limit: 100 }).then(({ entries }) => entries),
+    (signal) =>
+      callNode<{ entries: AuditEntry[] }>('funk.v1.Security/ReadAudit', {}, { signal }).then(({ entries }) => entries),
     FETCH_ONCE,
   );
   const entries = [...(polled.response ?? [])].reverse();

@@ -28,7 +28,9 @@ function ServiceRow({
   return (
     <tr>
       <th scope="row">
-        <a href={`#/members?find=${encodeURIComponent(`service:${name}`)}`}>{name === '' ? 'none' : name}</a>
+        <a href={`#/members?find=${encodeURIComponent(/\s/.test(name) ? `service:"${name}"` : `service:${name}`)}`}>
+          {name === '' ? 'none' : name}
+        </a>
       </th>
       <td>{alive === known ? alive : `${alive} of ${known}`}</td>
       <td>{healthy === alive ? healthy : `${healthy} of ${alive}`}</td>

@@ -9,6 +9,7 @@ import { relativeLoads, type ClusterState, shardAt, type ShardMapState } from '.
 import { TAG_ZONE } from '../../../model/gossip/tags.ts';
 import { countText } from '../view/times.ts';
 import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
+import { LoadState } from './load-state.tsx';
 import { NodeLink, NodeName } from './node-name.tsx';
 import { ShardCanvas } from './shard-canvas.tsx';
 import { useLoad } from './use-vitals.ts';
@@ -31,8 +32,8 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
   const { past, broken } = usePageState();
   const labels = useNodeLabels();
   const { map } = clusterState;
-  const measured = useLoad(grouping === 'load' && clusterState.node.settings?.balance === 'load').nodes;
-  const before = past.findLast(({ clusterState: { wall } }) => wall <= clusterState.wall - MOVED_MS) ?? past[0];
+  const load = useLoad(grouping === 'load' && clusterState.node.settings?.balance === 'load');
+  const before = past.findLast(({ wall }) => wall <= clusterState.wall - MOVED_MS) ?? past[0];
   const moved = useMemo(() => movedSince(before?.clusterState.map, map), [before?.clusterState.map, map]);
   if (map === undefined)
     return (
@@ -43,7 +44,7 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
         </p>
       </section>
     );
-  const groups = groupsOf(clusterState, map, grouping, measured);
+  const groups = groupsOf(clusterState, map, grouping, load.response?.nodes ?? []);
   const grayed = findUnservingOwners(clusterState).map((isUnserving) => isUnserving || broken !== undefined);
   const colored = new Set(groups.filter((_, owner) => grayed[owner] !== true));
   const { shard, note } = lookUpKey(map, key, isInteger);
@@ -73,6 +74,7 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
         onInteger={setInteger}
         onInput={setKey}
       />
+      <LoadState polled={load} what="The measured loads" />
       {grayed.includes(true) && <p class="unserved">{explainGray(clusterState, broken !== undefined)}</p>}
       <ShardCanvas map={map} groups={groups} grayed={grayed} lit={lit} marked={shard} moved={moved} colors={colors} />
       <ul class="owners" aria-label={`Shards by ${grouping}`}>

@@ -2,9 +2,10 @@
 import { TAG_FEATURES, TAG_OWN_HTTP } from '../../../model/gossip/tags.ts';
 import type { Action } from '../view/actions.ts';
 import { type TimelineEvent, timelineEventsBetween } from '../view/timeline-events.ts';
+import type { StateSpan } from '../view/events.ts';
 import type { ClusterStateMessage } from '../view/messages.ts';
 import { type ClusterState, withMessage } from '../view/cluster-state.ts';
-import { type PageCaller, readJson } from './calls.ts';
+import { fetchFromNode, type PageCaller } from './calls.ts';
 import { firstResponding, type Follower, followNode, readState } from './follow.ts';
 import { whileVisible } from './visibility.ts';
 
@@ -13,8 +14,9 @@ const PAST_MAX = 1_000;
 const TIMELINE_EVENTS_MAX = 500;
 /** A hidden tab has no stream, but its title still shows an outage. Browsers may stretch this to a minute. */
 const HIDDEN_POLL_MS = 10_000;
+const CALLER_TIMEOUT_MS = 30_000;
 
-export interface HistoryEntry {
+export interface HistoryEntry extends StateSpan {
   readonly clusterState: ClusterState;
   readonly events: readonly TimelineEvent[];
 }
@@ -36,11 +38,8 @@ export interface PageState {
   readonly caller: PageCaller | undefined;
   /** The action that is awaiting the user's confirmation. */
   readonly action: Action | undefined;
-  /**
-   * The number of actions performed so far. Views refetch their data when this number changes, because an action may
-   * have modified the data.
-   */
-  readonly performed: number;
+  /** Views refetch their data when this number changes, which it does after each action and each reconnect. */
+  readonly refreshes: number;
 }
 
 const INITIAL_STATE: PageState = {
@@ -51,7 +50,7 @@ const INITIAL_STATE: PageState = {
   viewedAt: undefined,
   caller: undefined,
   action: undefined,
-  performed: 0,
+  refreshes: 0,
 };
 
 export class PageStore {
@@ -103,14 +102,17 @@ export class PageStore {
     const events = isHeartbeat ? [] : timelineEventsBetween(before, clusterState);
     // A hidden tab reads the whole state again and again, which must not push the real changes out of the history.
     const isUnchanged = isHeartbeat || (message.isWhole === true && before !== undefined && events.length === 0);
-    const past = isUnchanged ? this.#known.past : this.#withPast({ clusterState, events });
+    const span = { wall: clusterState.wall, previousWall: before?.wall ?? clusterState.wall };
+    const past = isUnchanged ? this.#known.past : this.#withPast({ ...span, clusterState, events });
+    const refreshes = this.#known.refreshes + (this.#known.broken === undefined ? 0 : 1);
     const shown = this.#known.viewedAt === undefined ? { clusterState } : {};
-    this.#change({ ...shown, past, heardAt, broken: undefined });
+    this.#change({ ...shown, past, heardAt, refreshes, broken: undefined });
     // Fetch the user's permissions again when the leader changes, because a node may not know them until it has a
     // leader.
     if (message.isWhole === true || clusterState.node.leader !== before?.node.leader)
-      void readJson<PageCaller>('console/caller').then((caller) =>
-        this.#change(caller === undefined ? {} : { caller }),
+      fetchFromNode<PageCaller>('console/caller', AbortSignal.timeout(CALLER_TIMEOUT_MS)).then(
+        (caller) => this.#change({ caller }),
+        () => undefined, // The stream reports that the node is unreachable, or that access is denied.
       );
   }
 
@@ -120,10 +122,7 @@ export class PageStore {
    */
   viewAt(at: number | undefined): void {
     const { past } = this.#known;
-    const then =
-      at === undefined
-        ? this.#newest
-        : (past.findLast(({ clusterState }) => clusterState.wall <= at) ?? past[0])?.clusterState;
+    const then = at === undefined ? this.#newest : (past.findLast(({ wall }) => wall <= at) ?? past[0])?.clusterState;
     this.#change({ viewedAt: at, clusterState: then });
   }
 
@@ -132,7 +131,7 @@ export class PageStore {
   }
 
   notePerformed(): void {
-    this.#change({ performed: this.#known.performed + 1 });
+    this.#change({ refreshes: this.#known.refreshes + 1 });
   }
 
   #withPast(next: HistoryEntry): readonly HistoryEntry[] {
@@ -162,10 +161,7 @@ export interface OtherNode {
 
 const OTHERS_MAX = 12;
 
-/**
- * Returns the other nodes that serve the console. Voters come first, to match the list in the page's Content Security
- * Policy.
- */
+/** Returns the other nodes that serve the console, voters first. */
 export function otherConsoleNodes(clusterState: ClusterState | undefined): readonly OtherNode[] {
   if (clusterState === undefined) return [];
   const voters = new Set(clusterState.node.voters);

@@ -5,33 +5,36 @@ import type { TaskInfo__Output as Task } from '../../../gen/funk/v1/TaskInfo.ts'
 import type { TaskSetSummary__Output as TaskSet } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TaskSetsResponse__Output as TaskSets } from '../../../gen/funk/v1/TaskSetsResponse.ts';
 import type { TasksResponse__Output as Tasks } from '../../../gen/funk/v1/TasksResponse.ts';
+import { PAGE_ROWS } from '../view/lists.ts';
 import { taskAction } from '../view/task-actions.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton, ActionCell, useHasPermission } from './action-button.tsx';
 import { callNode } from './calls.ts';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
-import { useNodeLabels, usePageState, useRoute } from './hooks.ts';
+import { hrefWith, replaceRoute, useNodeLabels, useRoute } from './hooks.ts';
+import { Filter, LongText, Pager } from './lists.tsx';
+import { LoadState } from './load-state.tsx';
 import { NodeLink } from './node-name.tsx';
 import { PlainTable } from './plain-table.tsx';
 import { type PolledResult, usePolled } from './use-polled.ts';
 
 const POLL_INTERVAL_MS = 3_000;
-const PAGE_TASKS = 100;
 const COUNTS = ['tasks', 'running', 'failing', 'paused', 'nowhere'] as const;
 
 export function TasksView(): JSX.Element {
   const { name, query } = useRoute();
-  const { response, problem } = useTasksCall<TaskSets>('ListTaskSets', {});
+  const polled = useTasksCall<TaskSets>('ListTaskSets', {});
+  const { response } = polled;
   const mayOperate = useHasPermission('operate');
   const sets = response?.sets.filter((set) => name === '' || set.name === name) ?? [];
   const key = query.get('key');
   return (
-    <section class="panel keys" aria-labelledby="tasks">
+    <section class="panel" aria-labelledby="tasks">
       <div class="head">
         <h1 id="tasks">{name === '' ? 'Tasks' : `Tasks of ${name}`}</h1>
       </div>
       <CurrentOnlyNotice what="Tasks" />
-      {problem !== undefined && <p role="alert">{problem}</p>}
+      <LoadState polled={polled} />
       {response?.sets.length === 0 && response.hiddenSets === 0 && <p class="quiet">No process declares a task set.</p>}
       {name === '' && (response?.hiddenSets ?? 0) > 0 && (
         <p role="status">You may not read {response?.hiddenSets} of the sets.</p>
@@ -53,7 +56,7 @@ export function TasksView(): JSX.Element {
         {sets.map((set) => (
           <tr key={set.name}>
             <th scope="row">
-              <a href={hrefOf(set.name, {})}>{set.name}</a>
+              <a href={hrefOf(set.name)}>{set.name}</a>
             </th>
             <td>{set.kind}</td>
             <td>{countText(set.processes)}</td>
@@ -66,7 +69,7 @@ export function TasksView(): JSX.Element {
       </PlainTable>
       {name !== '' &&
         (key === null ? (
-          <TaskList key={name} set={name} query={query} />
+          <TaskList set={name} total={sets[0]?.tasks} />
         ) : (
           <TaskDetails key={`${name}/${key}`} set={name} taskKey={key} kind={sets[0]?.kind} />
         ))}
@@ -74,48 +77,33 @@ export function TasksView(): JSX.Element {
   );
 }
 
-function TaskList({ set, query }: { readonly set: string; readonly query: URLSearchParams }): JSX.Element {
-  const filter = { search: query.get('search') ?? '', failing: query.get('failing') ?? '' };
-  const request = {
-    set,
-    key: query.get('after') ?? '',
-    limit: PAGE_TASKS,
-    search: filter.search,
-    onlyFailing: filter.failing !== '',
-  };
-  const { response, problem } = useTasksCall<Tasks>('ListTasks', request);
-  const setFilter = (change: Partial<typeof filter>): void => {
-    history.replaceState(null, '', hrefOf(set, { ...filter, ...change }));
-    dispatchEvent(new HashChangeEvent('hashchange'));
-  };
+/** `total` is the number of tasks in the set. */
+function TaskList({ set, total }: { readonly set: string; readonly total: number | undefined }): JSX.Element {
+  const route = useRoute();
+  const [key, search] = [route.query.get('from') ?? '', route.query.get('search') ?? ''];
+  const onlyFailing = route.query.has('failing');
+  const polled = useTasksCall<Tasks>('ListTasks', { set, key, limit: PAGE_ROWS, search, onlyFailing });
+  const { tasks = [], nextKey: next = '', missing = [] } = polled.response ?? {};
+  // Only the processes can filter the tasks, and they do not count the matches on other pages.
+  const isWhole = key === '' && next === '' && missing.length === 0;
+  const count = isWhole ? tasks.length : search === '' && !onlyFailing ? total : undefined;
+  const page = { shown: tasks.length, count: count ?? tasks.length, isCountExact: count !== undefined, next };
   return (
     <div class="task-list">
-      <div class="lookup">
-        <label for="task-search">Key contains</label>
-        <input
-          id="task-search"
-          type="search"
-          value={filter.search}
-          autocomplete="off"
-          spellcheck={false}
-          onInput={({ currentTarget }) => setFilter({ search: currentTarget.value })}
-        />
+      <div class="form filters">
+        <Filter label="Key contains" name="search" />
         <label class="choice">
           <input
             type="checkbox"
-            checked={request.onlyFailing}
-            onChange={({ currentTarget }) => setFilter({ failing: currentTarget.checked ? '1' : '' })}
+            checked={onlyFailing}
+            onChange={() => replaceRoute(hrefWith(route, { failing: onlyFailing ? '' : '1', from: '' }))}
           />
           Only failing, stalled or nowhere
         </label>
       </div>
-      {problem !== undefined && <p role="alert">{problem}</p>}
-      <TaskTable set={set} tasks={response?.tasks ?? []} />
-      {response?.tasks.length === 0 && response.nextKey === '' && <p class="quiet">No tasks found.</p>}
-      <p class="actions">
-        {request.key !== '' && <a href={hrefOf(set, filter)}>First page</a>}
-        {response?.nextKey && <a href={hrefOf(set, { ...filter, after: response.nextKey })}>Next page</a>}
-      </p>
+      <LoadState polled={polled} />
+      {polled.response !== undefined && <Pager page={page} noun="task" />}
+      {tasks.length > 0 && <TaskTable set={set} tasks={tasks} />}
     </div>
   );
 }
@@ -128,12 +116,16 @@ function TaskTable({ set, tasks }: { readonly set: string; readonly tasks: reado
       {tasks.map(({ key, nodeId, status, isFailing, restarts, lastError }) => (
         <tr key={key}>
           <th scope="row">
-            <a href={hrefOf(set, { key })}>{key}</a>
+            <a href={`${hrefOf(set)}?${new URLSearchParams({ key })}`}>
+              <LongText text={key} />
+            </a>
           </th>
           <td>{nodeId !== '' && <NodeLink id={nodeId} label={labels.of(nodeId)} />}</td>
           <td>{isFailing && status !== 'stalled' ? `${status} (failing)` : status}</td>
           <td>{countText(restarts)}</td>
-          <td class="task-error">{lastError}</td>
+          <td>
+            <LongText text={lastError} />
+          </td>
           {mayOperate && (
             <td class="acts">
               <ActionButton action={taskAction('Restart', set, key)} isDisabled={nodeId === ''} />{' '}
@@ -152,16 +144,16 @@ interface TaskDetailsProps {
   readonly kind: TaskSet['kind'] | undefined;
 }
 
-function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element | null {
-  const { response, problem } = useTasksCall<Tasks>('GetTask', { set, key });
+function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element {
+  const polled = useTasksCall<Tasks>('GetTask', { set, key });
   const mayOperate = useHasPermission('operate');
   const [draft, setDraft] = useState<string>();
-  const task = response?.tasks[0];
-  if (problem !== undefined) return <p role="alert">{problem}</p>;
-  if (task === undefined) return null;
+  const task = polled.response?.tasks[0];
+  if (task === undefined) return <LoadState polled={polled} />;
   const config = draft ?? task.configJson;
   return (
     <div class="task-list">
+      <LoadState polled={polled} />
       <TaskTable set={set} tasks={[task]} />
       <p>
         Shard: {task.shard < 0 ? 'unknown' : task.shard}. Token: {task.token || 'none'}.
@@ -200,14 +192,12 @@ function Missing({ missing }: Pick<Tasks, 'missing'>): JSX.Element | null {
 }
 
 function useTasksCall<Response>(method: string, request: object): PolledResult<Response> {
-  const inputs = [usePageState().performed, JSON.stringify(request)];
-  return usePolled(() => callNode<Response>(`funk.v1.Operations/${method}`, request), {
-    inputs,
+  return usePolled((signal) => callNode<Response>(`funk.v1.Operations/${method}`, request, { signal }), {
+    subject: JSON.stringify(request),
     everyMs: POLL_INTERVAL_MS,
   });
 }
 
-function hrefOf(set: string, fields: Readonly<Record<string, string>>): string {
-  const query = String(new URLSearchParams(Object.entries(fields).filter(([, value]) => value !== '')));
-  return `#/tasks/${set}${query && '?'}${query}`;
+function hrefOf(set: string): string {
+  return `#/tasks/${encodeURIComponent(set)}`;
 }

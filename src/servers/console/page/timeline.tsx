@@ -3,19 +3,21 @@
  * the cluster as it was at that time.
  */
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { isBad, type ReportedEvent, withEvents } from '../view/events.ts';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { isBad, type ReportedEvent, timeAfterEvent } from '../view/events.ts';
+import type { ListPage } from '../view/lists.ts';
 import { clockText, dayText, isSameDay } from '../view/times.ts';
 import { fetchFromNode } from './calls.ts';
-import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
+import { useNodeLabels, usePageState, usePageContext, useRoute } from './hooks.ts';
+import { Pager } from './lists.tsx';
+import { LoadState } from './load-state.tsx';
 import { newestTimelineEvents, type HistoryEntry } from './store.ts';
+import { type PolledResult, usePolled } from './use-polled.ts';
 
 /** The history is also polled, because commands and denied requests do not change the cluster state. */
 const POLL_INTERVAL_MS = 15_000;
 /** The delay before fetching after a change, which gives the node time to record the event. */
 const REFETCH_DELAY_MS = 300;
-/** The overlap between the time ranges of consecutive requests. */
-const OVERLAP_MS = 20_000;
 /** The kinds of event that quote a command or give advice, and therefore keep the node IDs. */
 const VERBATIM: readonly string[] = ['command', 'refusal', 'warning'];
 const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 };
@@ -24,27 +26,29 @@ export function Timeline(): JSX.Element {
   const { store } = usePageContext();
   const { past, viewedAt } = usePageState();
   const labels = useNodeLabels();
-  const { reported, problem } = useHistory(past.at(-1)?.clusterState.wall ?? 0);
-  const first = past[0]?.clusterState.wall ?? 0;
-  const last = past.at(-1)?.clusterState.wall ?? 0;
-  const events = useMemo(
-    () => (reported.length === 0 ? observedEvents(past) : [...reported].reverse()),
-    [reported, reported.length === 0 && past],
-  );
-  // Memoize the lines, because there are hundreds and the page re-renders on every message.
+  const first = past[0]?.wall ?? 0;
+  const last = past.at(-1)?.wall ?? 0;
+  const polled = useHistory(last);
+  const page = polled.response;
+  const isObserved = page === undefined || page.count === 0;
+  // Memoize the lines, because there can be hundreds and the page re-renders on every message.
+  const events = useMemo(() => (isObserved ? observedEvents(past) : page.rows), [page, past]);
   const lines = useMemo(
     () =>
-      events.map((event, place) => (
-        <EventLine
-          key={`${events.length - place}`}
-          event={event}
-          text={VERBATIM.includes(event.kind) ? event.text : labels.inText(event.text)}
-          isNewDay={place > 0 && !isSameDay(event.atMs, events[place - 1]?.atMs ?? 0)}
-          isPressed={viewedAt === event.atMs}
-          onChoose={event.atMs < first ? undefined : () => store.viewAt(event.atMs)}
-        />
-      )),
-    [events, viewedAt, first, labels],
+      events.map((event, place) => {
+        const after = timeAfterEvent(past, event.atMs);
+        return (
+          <EventLine
+            key={`${(isObserved ? events.length : page.count) - place}`}
+            event={event}
+            text={VERBATIM.includes(event.kind) ? event.text : labels.inText(event.text)}
+            isNewDay={!isSameDay(event.atMs, events[place - 1]?.atMs ?? last)}
+            isPressed={viewedAt === after}
+            onChoose={event.atMs < first ? undefined : () => store.viewAt(after)}
+          />
+        );
+      }),
+    [events, viewedAt, past, labels],
   );
   return (
     <section class="panel timeline" aria-labelledby="timeline">
@@ -63,7 +67,7 @@ export function Timeline(): JSX.Element {
               const step = STEPS[event.key];
               if (step === undefined) return;
               event.preventDefault();
-              const walls = past.map(({ clusterState }) => clusterState.wall);
+              const walls = past.map(({ wall }) => wall);
               const at = viewedAt ?? last;
               const to = step < 0 ? (walls.findLast((wall) => wall < at) ?? first) : walls.find((wall) => wall > at);
               store.viewAt(to === last ? undefined : to);
@@ -76,8 +80,9 @@ export function Timeline(): JSX.Element {
           <output>{viewedAt === undefined ? 'now' : clockText(viewedAt)}</output>
         </label>
       )}
-      {problem !== undefined && <p class="quiet">Earlier events are unavailable: {problem}</p>}
-      {events.length === 0 && problem === undefined && <p class="quiet">No events yet.</p>}
+      <LoadState polled={polled} what={page === undefined ? 'Earlier events' : 'These events'} />
+      {page !== undefined && !isObserved && <Pager page={page} noun="event" />}
+      {page !== undefined && events.length === 0 && <p class="quiet">No events yet.</p>}
       <ol tabIndex={0} aria-labelledby="timeline">
         {lines}
       </ol>
@@ -101,7 +106,7 @@ interface LineProps {
   readonly text: string;
   readonly isNewDay: boolean;
   readonly isPressed: boolean;
-  /** Rewinds the page to the time of the event. It is undefined if the page was not open at that time. */
+  /** Rewinds the page to just after the event. It is undefined if the page was not open at that time. */
   readonly onChoose: (() => void) | undefined;
 }
 
@@ -119,7 +124,7 @@ function EventLine({ event, text, isNewDay, isPressed, onChoose }: LineProps): J
       {onChoose === undefined ? (
         <p>{line}</p>
       ) : (
-        <button type="button" aria-pressed={isPressed} title="Show the cluster at this time" onClick={onChoose}>
+        <button type="button" aria-pressed={isPressed} title="Show the cluster after this event" onClick={onChoose}>
           {line}
         </button>
       )}
@@ -127,38 +132,13 @@ function EventLine({ event, text, isNewDay, isPressed, onChoose }: LineProps): J
   );
 }
 
-/**
- * Returns the node's events, oldest first, and refetches them whenever `changes` changes. The list is empty until the
- * node has reported any.
- */
-function useHistory(changes: number): {
-  readonly reported: readonly ReportedEvent[];
-  readonly problem: string | undefined;
-} {
-  const [problem, setProblem] = useState<string>();
-  const [events, setEvents] = useState<readonly ReportedEvent[]>([]);
-  const fetchedAt = useRef<number | undefined>(undefined);
+/** Polls a page of the node's events, and refetches it shortly after `changedAt` has changed. */
+function useHistory(changedAt: number): PolledResult<ListPage<ReportedEvent>> {
+  const [refreshOn, setRefreshOn] = useState(changedAt);
   useEffect(() => {
-    const read = async (): Promise<void> => {
-      if (document.hidden) return;
-      const now = performance.now();
-      const sinceMs = fetchedAt.current === undefined ? 0 : Math.ceil(now - fetchedAt.current) + OVERLAP_MS;
-      const response = await fetchFromNode<{ events: ReportedEvent[] }>(`console/events?since=${sinceMs}&limit=500`);
-      fetchedAt.current = now;
-      setProblem(undefined);
-      setEvents((known) => withEvents(known, response.events));
-    };
-    // Once the history has been read, the banner at the top is enough to report that the node is unreachable.
-    const readQuietly = (): void =>
-      void read().catch((error: Error) => fetchedAt.current === undefined && setProblem(error.message));
-    const soon = setTimeout(readQuietly, fetchedAt.current === undefined ? 0 : REFETCH_DELAY_MS);
-    const timer = setInterval(readQuietly, POLL_INTERVAL_MS);
-    document.addEventListener('visibilitychange', readQuietly);
-    return () => {
-      document.removeEventListener('visibilitychange', readQuietly);
-      clearTimeout(soon);
-      clearInterval(timer);
-    };
-  }, [changes]);
-  return { reported: events, problem };
+    const timer = setTimeout(() => setRefreshOn(changedAt), REFETCH_DELAY_MS);
+    return () => clearTimeout(timer);
+  }, [changedAt]);
+  const path = `console/events?${useRoute().query}`;
+  return usePolled((signal) => fetchFromNode(path, signal), { subject: path, refreshOn, everyMs: POLL_INTERVAL_MS });
 }

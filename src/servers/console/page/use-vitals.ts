@@ -1,32 +1,31 @@
 /** Hooks that poll the vitals of the members that are being displayed, and their load. */
 import { useRef } from 'preact/hooks';
 import { type KnownVitals, type VitalsMessage, VITALS_NAMES_MAX } from '../view/vitals.ts';
-import { usePolled } from './use-polled.ts';
+import { type PolledResult, usePolled } from './use-polled.ts';
 import { callNode, fetchFromNode } from './calls.ts';
 
 /** The query string must stay short, because a proxy may accept only 8 KiB for the request line. */
 const QUERY_LENGTH_MAX = 4_000;
 /** How long to keep a member's vitals after it is no longer visible. */
 const CACHE_TTL_MS = 120_000;
-const NONE: KnownVitals = new Map();
 
 /**
  * Returns vitals for the members in `names`, which must be sorted by priority. The result also includes other members
  * whose vitals were fetched recently.
  */
-export function useVitals(names: readonly string[], everyMs: number): KnownVitals {
+export function useVitals(names: readonly string[], everyMs: number): PolledResult<KnownVitals> {
   const query = buildQuery(names);
   const responses = useRef<readonly (VitalsMessage & { readonly at: number })[]>([]);
-  const { response } = usePolled(
-    async () => {
-      const fetched = query === '' ? { members: [] } : await fetchFromNode<VitalsMessage>(`console/vitals?${query}`);
+  return usePolled<KnownVitals>(
+    async (signal) => {
+      const fetched =
+        query === '' ? { members: [] } : await fetchFromNode<VitalsMessage>(`console/vitals?${query}`, signal);
       const now = performance.now();
       responses.current = [...responses.current.filter(({ at }) => now - at < CACHE_TTL_MS), { ...fetched, at: now }];
       return new Map(responses.current.flatMap(({ members }) => members));
     },
-    { inputs: [query], everyMs },
+    { refreshOn: query, everyMs },
   );
-  return response ?? NONE;
 }
 
 /** Builds a query string that does not depend on the order of the names. */
@@ -43,12 +42,9 @@ interface MeasuredLoad {
   readonly hottest: readonly { readonly nodeId: string; readonly shard: number; readonly load: number }[];
 }
 
-/** Polls the load that the leader has measured. If it is not available, the lists are empty and `state` says why. */
-export function useLoad(isWanted: boolean): MeasuredLoad {
-  const read = async (): Promise<MeasuredLoad | undefined> =>
-    isWanted ? await callNode<MeasuredLoad>('funk.v1.Node/GetLoad', {}) : undefined;
-  const { response, problem } = usePolled(read, { inputs: [isWanted], everyMs: isWanted ? 2_000 : 0 });
-  return problem === undefined && response !== undefined
-    ? response
-    : { state: problem ?? 'loading', nodes: [], hottest: [] };
+/** Polls the load that the leader has measured. If it has not measured any, the lists are empty and `state` says why. */
+export function useLoad(isWanted: boolean): PolledResult<MeasuredLoad | undefined> {
+  const read = async (signal: AbortSignal): Promise<MeasuredLoad | undefined> =>
+    isWanted ? await callNode<MeasuredLoad>('funk.v1.Node/GetLoad', {}, { signal }) : undefined;
+  return usePolled(read, { subject: String(isWanted), everyMs: isWanted ? 2_000 : 0 });
 }

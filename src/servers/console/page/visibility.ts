@@ -1,6 +1,6 @@
 /**
  * A browser opens at most six connections to a node, and all its tabs share them. Only a visible tab may therefore keep
- * a request open.
+ * its stream open, or poll.
  */
 
 /**

@@ -4,7 +4,11 @@
  */
 import type { ManagementPermission } from '../../../model/security/access.ts';
 import { TAG_DRAINED } from '../../../model/gossip/tags.ts';
+import type { ClusterState } from './cluster-state.ts';
 import type { MemberRow } from './member-rows.ts';
+import type { NodePart } from './messages.ts';
+import { excludeAction, includeAction } from './placement-actions.ts';
+import { type Outlook, removalOutlook } from './removal-outlook.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 
 export interface Action {
@@ -17,6 +21,8 @@ export interface Action {
   readonly request: object;
   /** The `PlanShards` request that previews which shards would move. */
   readonly plan?: object;
+  /** Returns what else would happen in the cluster's current state. */
+  readonly outlook?: (clusterState: ClusterState) => Outlook;
   /** The text that the user must type to confirm an irreversible action. */
   readonly typed?: string;
   /** The message to show if the response has `succeeded: false`, which means that nothing was changed. */
@@ -26,18 +32,21 @@ export interface Action {
 /** The maximum duration of a restart permit. `funkctl` requests the same duration. */
 const PERMIT_MS = 300_000;
 
-/** Returns the available actions for a member. `permit` is the holder of the member's restart permit, if any. */
-export function actionsFor(row: MemberRow, permit: string | undefined): readonly Action[] {
+/** Returns the available actions for a member. */
+export function actionsFor(
+  row: MemberRow,
+  { settings, voters, permit: held }: Pick<NodePart, 'settings' | 'voters' | 'permit'>,
+): readonly Action[] {
   const { name, role, shards, status } = row;
-  // A node without shards has nothing to drain, and its tag may not have arrived yet.
-  const mayBeDrained = TAG_DRAINED in row.tags || shards === 0;
+  const permit = held?.node === name ? held.holder : undefined;
+  const isDrained = TAG_DRAINED in row.tags;
   const isAlive = status === 'alive';
   const canOwnShards = role !== 'non-member' && role !== 'serf agent';
   const node = { nodeId: name };
   const word = shellWord(name);
   const operand = shellOperand(name);
   return [
-    ...(isAlive && !mayBeDrained
+    ...(isAlive && !isDrained && shards > 0
       ? [
           {
             name: 'Drain',
@@ -50,12 +59,12 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
           },
         ]
       : []),
-    ...(isAlive && mayBeDrained && canOwnShards
+    ...(isAlive && isDrained
       ? [
           {
             name: 'Undrain',
             permission: 'operate' as const,
-            text: `Lets ${name} receive its share of the shards again, unless it was started with --no-shards.`,
+            text: `Lets ${name} receive its share of the shards again, unless it is excluded or was started with --no-shards.`,
             command: `funkctl undrain ${operand}`,
             method: 'funk.v1.Node/Undrain',
             request: node,
@@ -63,7 +72,10 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
           },
         ]
       : []),
-    ...(role === 'leader'
+    ...(settings === null || !canOwnShards
+      ? []
+      : [settings.excluded.includes(name) ? includeAction(name) : excludeAction(name)]),
+    ...(role === 'leader' && voters.length > 1
       ? [
           {
             name: 'Step down',
@@ -101,11 +113,12 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
     {
       name: 'Remove',
       permission: 'admin' as const,
-      text: `Permanently removes ${name} from the cluster. It loses its vote and its shards. ${isAlive ? 'The node is still running, so stop it afterwards. To take it out of service temporarily, drain it instead.' : 'Do this only if the node will not return.'}`,
+      text: `Permanently removes ${name} from the cluster. ${isAlive ? 'The node is still running, so stop it afterwards. To take it out of service temporarily, drain it instead.' : 'Do this only if the node will not return.'}`,
       command: `funkctl node rm ${operand}`,
       method: 'funk.v1.Node/RemoveNode',
       request: node,
-      plan: { without: [name] },
+      ...(canOwnShards && { plan: { without: [name] } }),
+      outlook: (clusterState) => removalOutlook(clusterState, name),
       typed: name,
     },
   ];

@@ -1,4 +1,5 @@
 /** The node's event history, as returned by `funk.v1.Operations/ReadEvents`. */
+import { type ListPage, PAGE_ROWS } from './lists.ts';
 
 export interface ReportedEvent {
   /** The time of the event, in milliseconds since the Unix epoch. */
@@ -10,24 +11,35 @@ export interface ReportedEvent {
   readonly by: string;
 }
 
-const EVENTS_MAX = 1_000;
 const BAD: readonly string[] = ['failed', 'lost', 'death', 'leaseLost'];
 
 export function isBad({ kind, what }: ReportedEvent): boolean {
   return kind === 'refusal' || kind === 'warning' || BAD.includes(what);
 }
 
-/** Appends the new events, newest last. Consecutive responses overlap, so duplicates are skipped. */
-export function withEvents(
-  known: readonly ReportedEvent[],
-  reported: readonly ReportedEvent[],
-): readonly ReportedEvent[] {
-  const keys = new Set(known.map(keyOf));
-  // A shard move is recorded once its cause is known, so it can be older than events that are already listed.
-  const added = reported.filter((event) => !keys.has(keyOf(event)));
-  return added.length === 0 ? known : [...known, ...added].sort((a, b) => a.atMs - b.atMs).slice(-EVENTS_MAX);
+/** Returns a page of the events, newest first. `from` is a page's `next`, or empty. */
+export function pageOfEvents(recorded: readonly ReportedEvent[], from: string): ListPage<ReportedEvent> {
+  const events = recorded.toSorted((a, b) => a.atMs - b.atMs);
+  const end = from === '' ? events.length : events.findLastIndex(({ atMs }) => atMs <= Number(from)) + 1;
+  // A page is selected by a time, so it must include all events of its oldest millisecond.
+  const oldestMs = events[Math.max(0, end - PAGE_ROWS)]?.atMs;
+  const start = events.findIndex(({ atMs }) => atMs === oldestMs);
+  const rows = events.slice(start, end).reverse();
+  const next = String(events[start - 1]?.atMs ?? '');
+  return { rows, shown: rows.length, before: events.length - end, count: events.length, isCountExact: true, next };
 }
 
-function keyOf({ atMs, text }: ReportedEvent): string {
-  return `${atMs} ${text}`;
+export interface StateSpan {
+  /** The time of the node's message that brought the state. */
+  readonly wall: number;
+  /** The time of the message before it, which may have been a heartbeat. The change happened between the two. */
+  readonly previousWall: number;
+}
+
+/**
+ * Returns the earliest time at which the recorded states show the effect of an event. The node sends a change a little
+ * after its event, so the state at the time of the event is still the old one.
+ */
+export function timeAfterEvent(spans: readonly StateSpan[], atMs: number): number {
+  return Math.max(atMs, spans.findLast(({ previousWall }) => previousWall < atMs)?.wall ?? atMs);
 }

@@ -2,14 +2,7 @@
  * Derives the holders and waiters of locks, elections and jobs from the keys that the recipes (`src/recipes`) and etcd
  * clients keep in the store.
  */
-import type { JobSummaries } from '../../../model/workloads/recipe-keys.ts';
-
-export interface LeasedKey {
-  readonly key: string;
-  readonly createRevision: number;
-  /** The lease ID in decimal, or `0` if the key has no lease. */
-  readonly lease: string;
-}
+import { unescapeRecipeName } from '../../../model/workloads/recipe-keys.ts';
 
 /**
  * Whether a process holds a resource or is waiting for it. `perhaps` is used for semaphores, because the number of
@@ -17,101 +10,63 @@ export interface LeasedKey {
  */
 export type HoldStatus = 'has' | 'waits' | 'perhaps';
 
-export interface Waiter extends LeasedKey {
-  readonly standing: HoldStatus;
-}
-
 export interface Resource {
   readonly kind: string;
   /** The namespace, or an empty string if the name alone identifies the resource. */
   readonly namespace: string;
   readonly name: string;
-  /** The prefix of all keys that belong to the resource. */
+  /** The prefix of the keys of all holders and waiters. */
   readonly prefix: string;
-  /** The holders and waiters, oldest first, which is the order in which they acquire the resource. */
-  readonly places: readonly Waiter[];
 }
 
-const RESOURCE_KEY = /^((.*)\/\.(lock|election|singleton|semaphore|read-write-lock|schedule|once)\/([^/]+)\/)(.+)$/s;
+const RESOURCE_KEY = /^(.*)\/\.(lock|election|singleton|semaphore|read-write-lock|schedule|once)\/([^/]+)\//s;
+/** These recipes also have keys that record earlier runs. The keys of holders and waiters continue with this text. */
+const WAITER_KEYS: Readonly<Record<string, string>> = { schedule: 'running', once: 'line/' };
 
-interface ParsedResourceKey extends Pick<Resource, 'kind' | 'namespace' | 'name' | 'prefix'> {
-  readonly rest: string;
-}
-
-export function findResources(keys: readonly LeasedKey[]): readonly Resource[] {
-  const resources = new Map<string, Resource>();
-  for (const key of [...keys].sort((a, b) => a.createRevision - b.createRevision)) {
-    const found = parseResourceKey(key);
-    if (found === undefined) continue;
-    const { rest, ...named } = found;
-    const { places } = resources.get(named.prefix) ?? { places: [] };
-    const isWaiter = key.lease !== '0';
-    // Keys without a lease are records of earlier runs.
-    if (!isWaiter && named.kind !== 'schedule') continue;
-    const waiter: Waiter = { ...key, standing: deriveHoldStatus(named.kind, rest, places) };
-    resources.set(named.prefix, { ...named, places: isWaiter ? [...places, waiter] : places });
+/** Returns the resource that a key holds or waits for, if any. `lease` is in decimal, and `0` means none. */
+export function parseResourceKey(key: string, lease: string): Resource | undefined {
+  if (lease === '0') return undefined;
+  const [start, namespace = '', kind = '', name = ''] = RESOURCE_KEY.exec(key) ?? [];
+  if (start !== undefined) {
+    const prefix = start + (WAITER_KEYS[kind] ?? '');
+    return key.startsWith(prefix) ? { kind, namespace, name: unescapeRecipeName(name), prefix } : undefined;
   }
-  return [...resources.values()];
-}
-
-function parseResourceKey({ key, lease }: LeasedKey): ParsedResourceKey | undefined {
-  const [, prefix = '', namespace = '', kind, name = '', rest = ''] = RESOURCE_KEY.exec(key) ?? [];
-  if (kind !== undefined) return { kind, namespace, name: decodedName(name), prefix, rest };
   // `etcdctl lock`, `etcdctl elect` and etcd's client libraries append the lease ID to the name.
-  const end = `/${BigInt.asUintN(64, BigInt(lease)).toString(16)}`;
-  if (lease === '0' || !key.endsWith(end) || key.length === end.length) return undefined;
+  const end = `/${leaseText(lease)}`;
+  if (!key.endsWith(end) || key.length === end.length) return undefined;
   const etcdName = key.slice(0, -end.length);
-  return { kind: 'etcd', namespace: '', name: etcdName, prefix: `${etcdName}/`, rest: '' };
+  return { kind: 'etcd', namespace: '', name: etcdName, prefix: `${etcdName}/` };
 }
 
-function deriveHoldStatus(kind: string, rest: string, before: readonly Waiter[]): HoldStatus {
-  if (before.length === 0) return 'has';
-  if (kind === 'semaphore') return 'perhaps';
+/** Converts a lease ID to hexadecimal, as `etcdctl` shows it. Returns an empty string if there is no lease. */
+export function leaseText(lease: string): string {
+  return lease === '0' ? '' : BigInt.asUintN(64, BigInt(lease)).toString(16);
+}
+
+/** `keys` are a resource's keys without their prefix, oldest first, which is the order in which they acquire it. */
+export function holdStatuses(kind: string, keys: readonly string[]): readonly HoldStatus[] {
   // Readers share the lock, but a reader waits for the writers ahead of it.
-  const isReader = kind === 'read-write-lock' && rest.startsWith('read/');
-  return isReader && before.every(({ key, standing }) => standing === 'has' && !/\/write\/[^/]+$/.test(key))
-    ? 'has'
-    : 'waits';
+  const areReaders = (count: number): boolean =>
+    kind === 'read-write-lock' && keys.slice(0, count).every((key) => key.startsWith('read/'));
+  return keys.map((_, at) => (at === 0 || areReaders(at + 1) ? 'has' : kind === 'semaphore' ? 'perhaps' : 'waits'));
 }
 
-/** Decodes a name. Recipes encode slashes in names as `%2F`. */
-function decodedName(name: string): string {
-  try {
-    return decodeURIComponent(name);
-  } catch {
-    return name;
-  }
-}
-
-/** The node's response to a request for the list of resources. */
-export interface ResourcesMessage extends JobSummaries {
-  readonly rooms: readonly ReportedResource[];
-  /** The number of keys that were scanned if the scan was truncated, or 0 if all keys were scanned. */
-  readonly firstKeys: number;
-}
-
-export interface ReportedResource extends Omit<Resource, 'places' | 'prefix'> {
+export interface ReportedResource extends Resource {
+  /** The first holders and waiters. */
   readonly places: readonly ReportedWaiter[];
-  /** The number of additional waiters that are not listed. */
+  /** The number of further keys with the prefix. */
   readonly more: number;
-  /**
-   * For a scheduled job, the time that its last run was scheduled for, and whether that run is `done`. It is empty if
-   * the job has never run.
-   */
-  readonly lastRun: string;
 }
 
 export interface ReportedWaiter {
   readonly key: string;
+  readonly keyBase64: string;
   /** The fencing token. */
   readonly token: number;
   readonly standing: HoldStatus;
   /** The process's self-reported name. */
   readonly by: string;
-  /**
-   * The seconds until the store deletes the key if the process does not renew its lease. Undefined while there is no
-   * leader.
-   */
-  readonly leftSeconds: number | undefined;
-  readonly ttlSeconds: number | undefined;
+  /** The seconds until the store deletes the key if its lease is not renewed. Absent while there is no leader. */
+  readonly leftSeconds?: number;
+  readonly ttlSeconds?: number;
 }

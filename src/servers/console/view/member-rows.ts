@@ -71,10 +71,12 @@ function cellValue(row: MemberRow, column: RowColumn): string | number {
   return column === 'status' ? displayedStatus(row) : row[column];
 }
 
-/** Returns the lowercase texts that a filter matches in a column. A node is found by its label and by its ID. */
+/** Returns the lowercase texts that a filter matches in a column. */
 function searchedTexts(row: MemberRow, column: RowColumn): readonly string[] {
   const shown = String(cellValue(row, column)).toLowerCase();
-  return column === 'name' ? [shown, row.name.toLowerCase()] : [shown];
+  if (column === 'name') return [shown, shown.replace(/ \(.*/, ''), row.name.toLowerCase()];
+  if (column === 'address') return [shown, shown.replace(/:\d+$/, '')];
+  return column === 'role' && (shown === 'leader' || shown === 'voter or spare') ? [shown, 'voter'] : [shown];
 }
 
 interface RaftRoles {
@@ -94,11 +96,12 @@ function roleOf({ name, tags }: MemberPart, { leader, voters, learners }: RaftRo
 }
 
 /**
- * Filters the rows by search terms, all of which must match. `web` matches any column, `zone:a` matches one column, and
- * `rack=7` matches a tag. A leading `-` negates a term.
+ * Filters the rows by search terms, all of which must match. `web` matches a part of any column, `zone:a` the whole of
+ * one column, `zone:a*` its start, and `rack=7` a tag. A leading `-` negates a term, and quotes let it contain spaces.
  */
 export function filterMemberRows(rows: readonly MemberRow[], text: string): readonly MemberRow[] {
-  const tests = text.toLowerCase().split(/\s+/).filter(Boolean).map(parseFilterTerm);
+  const terms = text.toLowerCase().match(/(?:[^\s"]|"[^"]*"?)+/g) ?? [];
+  const tests = terms.map((term) => parseFilterTerm(term.replaceAll('"', '')));
   return tests.length === 0 ? rows : rows.filter((row) => tests.every((test) => test(row)));
 }
 
@@ -110,12 +113,14 @@ function parseFilterTerm(word: string): (row: MemberRow) => boolean {
     return (row) => !test(row);
   }
   const [, name = '', sign = '', value = ''] = /^([^:=]+)([:=])(.*)$/.exec(word) ?? [];
-  const column = COLUMNS.find((one) => one === name);
-  if (sign === ':' && column !== undefined)
-    return (row) => searchedTexts(row, column).some((text) => text.startsWith(value));
+  // The table's heading for the status is "State".
+  const column = COLUMNS.find((one) => one === (name === 'state' ? 'status' : name));
+  const matches = (text: string): boolean =>
+    value.endsWith('*') ? text.startsWith(value.slice(0, -1)) : text === value;
+  if (sign === ':' && column !== undefined) return (row) => searchedTexts(row, column).some(matches);
   if (sign === '=')
     return ({ tags }) =>
-      Object.entries(tags).some(([tag, held]) => tag.toLowerCase() === name && held.toLowerCase() === value);
+      Object.entries(tags).some(([tag, held]) => tag.toLowerCase() === name && matches(held.toLowerCase()));
   return (row) => COLUMNS.some((one) => searchedTexts(row, one).some((text) => text.includes(word)));
 }
 

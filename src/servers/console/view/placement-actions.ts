@@ -72,6 +72,17 @@ export function defaultWeightAction(node: string): Action {
   );
 }
 
+export function excludeAction(node: string): Action {
+  return configureShardsAction(
+    { exclude: [node] },
+    {
+      name: 'Exclude',
+      text: `Moves all shards from ${node} to other nodes. It receives none until you include it, even if it restarts.`,
+      command: `funkctl shards set --exclude ${shellWord(node)}`,
+    },
+  );
+}
+
 export function includeAction(node: string): Action {
   return configureShardsAction(
     { include: [node] },
@@ -139,8 +150,7 @@ export function resumeAction(holder: string): Action {
 }
 
 /** Returns the action that releases a resource. `what` describes it, as in `lock invoice-17`. */
-export function releaseAction(what: string, { key, token, by }: ReportedWaiter): Action {
-  const bytes = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
+export function releaseAction(what: string, { key, keyBase64, token, by }: ReportedWaiter): Action {
   return {
     name: 'Release',
     permission: 'operate',
@@ -149,8 +159,8 @@ export function releaseAction(what: string, { key, token, by }: ReportedWaiter):
     method: 'funk.v1.Kv/Txn',
     request: {
       // Compare the token, because the same process may have reacquired the resource under the same key.
-      compares: [{ key: bytes, target: 'createRevision', relation: 'equal', number: token }],
-      success: [{ delete: { key: bytes } }],
+      compares: [{ key: keyBase64, target: 'createRevision', relation: 'equal', number: token }],
+      success: [{ delete: { key: keyBase64 } }],
       failure: [],
     },
     unlessSucceeded: 'it has already been released',

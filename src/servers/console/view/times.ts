@@ -29,7 +29,9 @@ export function isSameDay(a: number, b: number): boolean {
   return new Date(a).setHours(0, 0, 0, 0) === new Date(b).setHours(0, 0, 0, 0);
 }
 
-/** Formats a date, such as `Mon, March 3`, in the user's time zone. */
+/** Formats a date, such as `Mon, March 3`, in the user's time zone. The year is added unless it is the current one. */
 export function dayText(at: number): string {
-  return new Date(at).toLocaleDateString('en-US', { weekday: 'short', day: 'numeric', month: 'long' });
+  const date = new Date(at);
+  const year = date.getFullYear() === new Date().getFullYear() ? undefined : 'numeric';
+  return date.toLocaleDateString('en-US', { weekday: 'short', day: 'numeric', month: 'long', year });
 }

@@ -2,18 +2,22 @@
  * Drives Chromium in tests through `playwright-core`. The package is loaded on demand, and the types that tests use are
  * declared here, so the project compiles without it.
  */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import { programPath } from '../../../peers/peer.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
+import { E2E_TIMEOUT_MS } from '../../support/node-process.ts';
 
 export interface Locator {
   click(): Promise<void>;
   count(): Promise<number>;
   fill(text: string): Promise<void>;
   first(): Locator;
+  boundingBox(): Promise<{ readonly width: number; readonly height: number } | null>;
   focus(): Promise<void>;
   textContent(): Promise<string | null>;
-  waitFor(): Promise<void>;
+  waitFor(options?: { readonly state?: 'detached'; readonly timeout?: number }): Promise<void>;
 }
 
 export interface Page {
@@ -42,11 +46,16 @@ interface DebugSession {
   send(method: 'Runtime.evaluate', options: object): Promise<{ readonly result: { readonly value?: unknown } }>;
 }
 
+interface Login {
+  readonly username: string;
+  readonly password: string;
+}
+
 export interface Browser {
   newContext(options: {
     readonly viewport: { readonly width: number; readonly height: number };
     readonly ignoreHTTPSErrors?: boolean;
-    readonly httpCredentials?: { readonly username: string; readonly password: string };
+    readonly httpCredentials?: Login;
   }): Promise<Context>;
   close(): Promise<void>;
 }
@@ -65,9 +74,24 @@ export const QUIET: readonly string[] = [
 
 const load: NodeJS.Require = createRequire(import.meta.url);
 
-export async function startChromium(args: readonly string[] = []): Promise<Browser> {
+/** With a `namespace`, the browser runs in that network namespace. */
+export async function startChromium(args: readonly string[] = [], namespace?: string): Promise<Browser> {
   const { chromium } = load('playwright-core') as Playwright;
-  return await chromium.launch({ executablePath: programPath('chromium') ?? 'chromium', args: [...QUIET, ...args] });
+  const program = programPath('chromium') ?? 'chromium';
+  const executablePath = namespace === undefined ? program : join(tempDir('chromium'), 'in-namespace');
+  if (namespace !== undefined)
+    writeFileSync(executablePath, `#!/bin/sh\nexec ip netns exec ${namespace} ${program} "$@"\n`, { mode: 0o755 });
+  return await chromium.launch({ executablePath, args: [...QUIET, ...args] });
+}
+
+/** Opens a page in a context of its own, which has no cached credentials. */
+export async function openPage(browser: Browser, url: string, login?: Login): Promise<Page> {
+  const secured = login && { ignoreHTTPSErrors: true, httpCredentials: login };
+  const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, ...secured });
+  context.setDefaultTimeout(E2E_TIMEOUT_MS);
+  const page = await context.newPage();
+  await page.goto(url);
+  return page;
 }
 
 /** Presses Tab until the element has focus. */

@@ -26,6 +26,8 @@ import { shellWord } from '../../../../src/model/text/printed-text.ts';
 
 const view = fakeView({ id: 'n1', leader: 'n1' });
 const [row] = toMemberRows(pictureOf(view));
+const facts = pictureOf({ ...view, shardSettings: DEFAULT_SHARD_SETTINGS }).node;
+const DRAINED = { shards: 0, tags: { 'fn.drained': 'yes' } };
 const caller = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
 const READS = ['planShards', 'copy'];
 
@@ -51,8 +53,8 @@ describe('console actions', () => {
     assert.ok(row !== undefined);
     const reason = "Ann's new switch; rack 2";
     const actions: readonly Action[] = [
-      ...actionsFor(row, undefined),
-      ...actionsFor({ ...row, shards: 0 }, 'n1'),
+      ...actionsFor(row, facts),
+      ...actionsFor({ ...row, ...DRAINED }, { ...facts, permit: { holder: 'n1', node: 'n1' } }),
       weightAction('n2', 0.5),
       defaultWeightAction('n2'),
       includeAction('n2'),
@@ -86,7 +88,7 @@ describe('console actions', () => {
     const put = { key: Buffer.from('a/.lock/x/5-1'), value: Buffer.from('w1') };
     const change = (method: string, request: object) => node.server.callLocally({ method, request, caller });
     await change('funk.v1.Kv/Put', put);
-    const told = { key: 'a/.lock/x/5-1', standing: 'has', by: 'w1', leftSeconds: 5, ttlSeconds: 10 } as const;
+    const told = { key: 'a/.lock/x/5-1', keyBase64: put.key.toString('base64'), standing: 'has', by: 'w1' } as const;
     const late = releaseAction('lock x', { ...told, token: 9 });
     const now = releaseAction('lock x', { ...told, token: 2 });
     assert.equal(now.command, 'funkctl kv del a/.lock/x/5-1');
@@ -99,8 +101,17 @@ describe('console actions', () => {
 
   it('preview where shards would move when a node is undrained', () => {
     assert.ok(row !== undefined);
-    const undrain = actionsFor({ ...row, shards: 0 }, undefined).find(({ name }) => name === 'Undrain');
+    const undrain = actionsFor({ ...row, ...DRAINED }, facts).find(({ name }) => name === 'Undrain');
     assert.deepEqual(undrain?.plan, { joined: ['n1'] });
+  });
+
+  it('offer to include an excluded node, but not to undrain it', () => {
+    assert.ok(row !== undefined && facts.settings !== null);
+    const actions = actionsFor({ ...row, shards: 0 }, { ...facts, settings: { ...facts.settings, excluded: ['n1'] } });
+    assert.deepEqual(
+      actions.map(({ name }) => name),
+      ['Include', 'Step down', 'Acquire restart permit', 'Remove'],
+    );
   });
 
   it('parse shard ranges as users type them, and quote names for the shell', () => {

@@ -9,8 +9,8 @@ const rows = toMemberRows(
     id: 'n1',
     leader: 'n1',
     members: [
-      { name: 'n1', tags: { zone: 'a' } },
-      { name: 'n2', tags: { zone: 'b', rack: '7' } },
+      { name: 'n1', tags: { zone: 'a', 'meta.serviceName': 'api' } },
+      { name: 'n2', tags: { zone: 'b 1', rack: '7', 'meta.serviceName': 'api-gateway' } },
       { name: 'web', raft: '', status: 'failed', tags: { zone: 'a' } },
     ],
   }),
@@ -26,6 +26,16 @@ describe('member rows', () => {
     assert.deepEqual(named('LEADER'), ['n1']);
     assert.deepEqual(named('10.0.0.2:7946'), ['n2']);
     assert.deepEqual(named('nothing'), []);
+  });
+
+  it('match the whole of a column, under the name that its heading shows', () => {
+    assert.deepEqual(named('state:alive'), ['n1', 'n2']);
+    assert.deepEqual(named('role:voter'), ['n1', 'n2']);
+    assert.deepEqual(named('service:api'), ['n1']);
+    assert.deepEqual(named('service:api*'), ['n1', 'n2']);
+    assert.deepEqual(named('zone:"b 1"'), ['n2']);
+    assert.deepEqual(named('zone:'), []);
+    assert.deepEqual(named('address:10.0.0.2'), ['n2']);
   });
 
   it('are sorted by the values that members report, with missing values last', () => {

@@ -51,6 +51,9 @@ describe('node labels', () => {
     const found = (text: string): string[] => filterMemberRows(rows, text).map(({ name }) => name);
     assert.deepEqual(found(''), [C, B, A]);
     for (const text of ['pi1', 'name:pi1', 'b70e', `name:${C}`]) assert.deepEqual(found(text), [C], text);
-    assert.equal(actionsFor(rows[0] ?? assert.fail(), undefined).at(-1)?.command, `funkctl node rm ${C}`);
+    assert.equal(
+      actionsFor(rows[0] ?? assert.fail(), { settings: null, voters: [], permit: null }).at(-1)?.command,
+      `funkctl node rm ${C}`,
+    );
   });
 });
