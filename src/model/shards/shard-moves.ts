@@ -123,6 +123,7 @@ export class ShardMoves {
     switch (event.kind) {
       case 'leaseGained':
         this.#isCaughtUp = true;
+        this.#noteExcluded();
         return;
       case 'stateChanged':
         this.#isCaughtUp ||= event.to === 'Operational' && this.#view().kind === 'non-member';
@@ -137,9 +138,11 @@ export class ShardMoves {
       case 'shardMapChanged':
         if (this.#map !== undefined && this.#isCaughtUp) this.#onMap(this.#map, event.map, now);
         this.#map = event.map;
+        this.#noteExcluded();
         break;
       case 'memberJoined':
       case 'memberUpdated':
+        if (event.kind === 'memberJoined' && this.#isCaughtUp) this.#noteExcluded();
         if (event.member.tags.has(TAG_DRAINED)) this.#explain(event.member.name, 'drained');
         break;
       case 'memberLeft':
@@ -246,6 +249,14 @@ export class ShardMoves {
     }
     if (this.#map?.owners.some((owner) => owner.node === node) !== true)
       this.#noteAbsent(node, cause, this.#absent.get(node)?.boot);
+  }
+
+  /**
+   * A node may have been excluded before it joined, or before this node started, so no move has revealed it. Its boot
+   * does not matter, because a restart would not have given it shards.
+   */
+  #noteExcluded(): void {
+    for (const node of this.#view().shardSettings?.excluded ?? []) this.#noteAbsent(node, 'excluded', undefined);
   }
 
   #noteAbsent(node: string, cause: NodeCause, boot: Boot | undefined): void {

@@ -1,6 +1,7 @@
 /** Tests in a real browser that the console's previews and its timeline agree with what the cluster does. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { skipWithout } from '../../peers/peer.ts';
 import { freshClusterName, type NodeProcess, Scratch } from '../support/node-process.ts';
 import { accessibilityFaults, type Browser, openPage, type Page, startChromium } from './support/chromium.ts';
@@ -62,6 +63,30 @@ describe("the console's previews", { skip: skipWithout('chromium') }, () => {
     await page.getByRole('button', { name: /n3 is no longer excluded/ }).click();
     await owner.waitFor();
     await button('Return to live view').click();
+  });
+
+  it('say which moves wait for a pause to end', async () => {
+    const { operations } = await (nodes.get('n1') as NodeProcess).client();
+    await operations.pause({ holder: 'test', reason: 'test', forMs: 600_000 });
+    await page.goto(`${url}/#/shards`);
+    await page.getByText('Voluntary moves are paused.').waitFor();
+    await page.goto(`${url}/#/member/n3`);
+    await button('Exclude…').click();
+    await page.getByText('these will wait until the pause ends').waitFor();
+    await confirm('Exclude');
+    await sleep(2_000);
+    assert.equal(await page.locator('.facts dd:text-is("0")').count(), 0);
+    await button('Include…').click();
+    await confirm('Include');
+    await button('Drain…').click();
+    await page.getByText(/shards will move/).waitFor();
+    assert.equal(await page.getByText('until the pause ends').count(), 0);
+    await confirm('Drain');
+    await shards('0');
+    await operations.resume({ holder: 'test' });
+    await button('Undrain…').click();
+    await confirm('Undrain');
+    await page.locator('.facts dd:text-matches("^3,33[34]$")').waitFor();
   });
 
   it('count the moves of a pin that changes no shard count', async () => {

@@ -9,10 +9,17 @@ import { type FakeMember, fakeMember, fakeShardMap, fakeView } from '../../fake-
 
 class Follower {
   view: NodeView = fakeView({ id: 'n1', leader: 'n2' });
-  readonly moves: ShardMoves = new ShardMoves(() => this.view, this.view);
+  readonly moves: ShardMoves;
   /** Changing this moves every shard to the next owner in later maps. */
   shift = 0;
   #version = 100;
+
+  constructor(owners?: readonly string[]) {
+    this.moves = new ShardMoves(() => this.view, {
+      ...this.view,
+      ...(owners && { shardMap: fakeShardMap(owners, 100) }),
+    });
+  }
 
   applyMap(owners: readonly string[], boot?: number): void {
     this.#version += 10;
@@ -79,6 +86,18 @@ describe('the cause of a shard move', () => {
     node.applyMap(THREE);
     assert.deepEqual(node.causes(), ['excluded n3', 'included n3', 'settingsChanged -', 'rebalanced -']);
   });
+
+  for (const when of ['before this node started', 'before it joined', 'before it restarted'])
+    it(`is the inclusion of a node that was excluded ${when}`, () => {
+      const node = new Follower(when === 'before it restarted' ? THREE : TWO);
+      node.configure({ excluded: ['n3' as NodeId] });
+      if (when === 'before this node started') node.moves.onEvent({ kind: 'leaseGained' }, 0);
+      else if (when === 'before it restarted') node.applyMap(TWO);
+      else node.moves.onEvent({ kind: 'memberJoined', member: fakeMember({ name: 'n3' }) }, 0);
+      node.configure({});
+      node.applyMap(THREE, 77);
+      assert.equal(node.causes().at(-1), 'included n3');
+    });
 
   it('is not reported for a map that moves nothing', () => {
     const node = new Follower();

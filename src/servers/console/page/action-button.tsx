@@ -67,6 +67,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   const labels = useNodeLabels();
   const { clusterState } = usePageState();
   const outlook = clusterState && action.outlook?.(clusterState);
+  const isPaused = action.ignoresPause !== true && clusterState !== undefined && clusterState.node.pauses.length > 0;
   const [typed, setTyped] = useState('');
   const [progress, setProgress] = useState<Progress>({ kind: 'confirming' });
   useEffect(() => dialog.current?.showModal(), []);
@@ -101,7 +102,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
       {outlook !== undefined && progress.kind === 'confirming' && (
         <p class={`outlook ${outlook.severity}`}>{labels.inText(outlook.text)}</p>
       )}
-      {action.plan !== undefined && isOffered && <Plan request={action.plan} />}
+      {action.plan !== undefined && isOffered && <Plan request={action.plan} isPaused={isPaused} />}
       <p class="same">
         Equivalent command: <code>{action.command}</code>
       </p>
@@ -150,7 +151,7 @@ interface PlanResponse {
 /** The plan is refreshed at this interval, because the cluster may change while the user decides. */
 const PLAN_MS = 4_000;
 
-function Plan({ request }: { readonly request: object }): JSX.Element {
+function Plan({ request, isPaused }: { readonly request: object; readonly isPaused: boolean }): JSX.Element {
   const polled = usePolled((signal) => callNode<PlanResponse>('funk.v1.Node/PlanShards', request, { signal }), {
     subject: JSON.stringify(request),
     everyMs: PLAN_MS,
@@ -159,6 +160,9 @@ function Plan({ request }: { readonly request: object }): JSX.Element {
   return (
     <>
       <LoadState polled={polled} what="The planned moves" />
+      {isPaused && (polled.response?.moved ?? 0) > 0 && (
+        <p>Moves are paused, so these will wait until the pause ends.</p>
+      )}
       {polled.response !== undefined && <PlannedMoves response={polled.response} />}
     </>
   );
@@ -166,14 +170,10 @@ function Plan({ request }: { readonly request: object }): JSX.Element {
 
 function PlannedMoves({ response }: { readonly response: PlanResponse }): JSX.Element {
   const labels = useNodeLabels();
-  const { clusterState } = usePageState();
   // Shards can move without changing any node's count, as they do when some are pinned.
   const changed = response.nodes.filter(({ before, after }) => before !== after);
   return (
     <div class="plan">
-      {response.moved > 0 && clusterState !== undefined && clusterState.node.pauses.length > 0 && (
-        <p>Moves are paused, so voluntary moves will wait until the pause ends.</p>
-      )}
       {response.moved === 0 ? (
         <p>No shards will move{changed.length === 0 ? '.' : ', but the shard counts will change:'}</p>
       ) : (

@@ -14,6 +14,8 @@ export function removalOutlook({ node, members }: ClusterState, name: string): O
       severity: 'warning',
       text: "This node does not know the voters. Use a voter's console to see the effect.",
     };
+  if (node.leader === '')
+    return { severity: 'impossible', text: 'A node can be removed only while there is a leader.' };
   if (name === node.leader)
     return { severity: 'impossible', text: `${name} is the leader. Make it step down first, and then remove it.` };
   if (!node.voters.includes(name)) return { severity: 'notice', text: 'The voters do not change.' };

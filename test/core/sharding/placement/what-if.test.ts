@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { NO_TRAITS } from '../../../../src/core/sharding/placement/targets.ts';
 import type { Term } from '../../../../src/model/ids.ts';
 import type { ShardPlanReport, ShardWhatIf } from '../../../../src/model/shards/shard-plan.ts';
 import type { ShardSettings } from '../../../../src/model/shards/shard-settings.ts';
@@ -62,6 +63,12 @@ describe('sharding: a what-if plan', () => {
     assert.equal(after(ask(rig, { change: { exclude: [node('b')] } })), 'a6 b0');
     assert.equal(after(ask(rig, { change: { nodeWeights: new Map([[node('a'), 2]]) } })), 'a4 b2');
     assert.match(problem(rig, { change: { replicas: 99 } }), /./);
+  });
+
+  it('moves nothing without a member that has no shards', () => {
+    const rig = leaderOfTwo();
+    rig.step({ kind: 'traits', nodes: new Map([[node('z'), NO_TRAITS]]) });
+    assert.equal(ask(rig, { without: [node('z')] }).moved, 0);
   });
 
   it('is unavailable for unknown nodes, with no nodes left, before the first plan, and on a non-leader', () => {
