@@ -83,7 +83,7 @@ describe("the console's previews", { skip: skipWithout('chromium') }, () => {
     assert.equal(await page.getByText('until the pause ends').count(), 0);
     await confirm('Drain');
     await shards('0');
-    await operations.resume({ holder: 'test' });
+    await operations.resume('test');
     await button('Undrain…').click();
     await confirm('Undrain');
     await page.locator('.facts dd:text-matches("^3,33[34]$")').waitFor();

@@ -47,6 +47,7 @@ export function usePolled<Result>(
   const [round, setRound] = useState(0);
   useEffect(() => {
     const poll = async (signal: AbortSignal): Promise<void> => {
+      if (signal.aborted) return;
       const startedAt = performance.now();
       let pauseMs = everyMs;
       try {
@@ -59,7 +60,7 @@ export function usePolled<Result>(
         if (!signal.aborted)
           setKnown((old) => ({ ...(keeps(old) ? old : PENDING), subject, problem: errorMessage(error) }));
       }
-      if (everyMs > 0) setTimeout(() => signal.aborted || poll(signal), pauseMs);
+      if (everyMs > 0) setTimeout(() => void poll(signal), pauseMs);
     };
     return whileVisible((signal) => void poll(signal));
   }, [subject, refreshOn, refreshes, round, everyMs]);
