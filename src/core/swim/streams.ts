@@ -59,7 +59,8 @@ const PENDING: ReadonlySet<DecodeReason> = new Set(['unknownType', 'labelled', '
 /** The messages for errors that operators can fix. All other errors use the same message that is sent to the peer. */
 const REASONS: Readonly<Partial<Record<DecodeReason, string>>> = {
   noKeyFits: 'the gossip keys differ',
-  encrypted: 'the peer encrypts gossip, but this node has no key: to join a secured cluster, set its secret or use --token',
+  encrypted:
+    'the peer encrypts gossip, but this node has no key: to join a secured cluster, set its secret or use --token',
   notEncrypted: 'the peer does not encrypt gossip, but this node has a key',
   labelled: 'the gossip labels differ',
   unlabelled: 'the gossip labels differ',

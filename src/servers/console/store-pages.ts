@@ -7,7 +7,6 @@ import { binaryText } from '../../base/bytes.ts';
 import { whenBudgetAllows } from '../../io/pacing/job-queues.ts';
 import type { KeyRange, KeyValue } from '../../model/kv/kv.ts';
 import { prefixRange } from '../../model/kv/prefix-range.ts';
-import { isResultLimitText } from '../../wire/kv/store-errors.ts';
 import { PageProblem } from './page-problem.ts';
 import { readKeys } from './store-reads.ts';
 import { type ListPage, PAGE_ROWS } from './view/lists.ts';
@@ -147,13 +146,13 @@ async function scan(
   }
 }
 
-/** Reads fewer keys if they are too long for one result. */
+/** The store refuses a large batch if its keys are too long for one result. Any other refusal recurs for a small one. */
 async function readBatch(store: StoreAccess, range: KeyRange, limit: number): ReturnType<typeof readKeys> {
   try {
     return await readKeys(store, { ...range, limit, keysOnly: true, countOnly: false });
   } catch (error) {
-    if (limit === 1 || !(error instanceof PageProblem) || !isResultLimitText(error.message)) throw error;
-    return await readBatch(store, range, Math.ceil(limit / BATCH_KEYS_MIN));
+    if (limit <= BATCH_KEYS_MIN || !(error instanceof PageProblem)) throw error;
+    return await readBatch(store, range, BATCH_KEYS_MIN);
   }
 }
 

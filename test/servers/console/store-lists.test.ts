@@ -110,7 +110,7 @@ describe('the list of keys', () => {
 
   it('pages keys that are too long for one result, one response or a URL', async () => {
     const long = numbered(40, (n) => n + 'x'.repeat(20_000));
-    const { rows, cursors } = await allPages(listKeys, requestFor(long, {}, 10));
+    const { rows, cursors } = await allPages(listKeys, requestFor(long, { find: 'x' }, 16));
     assert.deepEqual([rows.length, cursors.length], [40, 3]);
     assert.ok(cursors.every(({ length }) => length < 10));
   });
