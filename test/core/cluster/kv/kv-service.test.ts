@@ -138,10 +138,10 @@ describe('key-value requests', () => {
       mutation: { kind: 'txn', compares: [], success: many, failure: [] },
       session: undefined,
     };
+    for (const machine of simulation.machines) assert.equal(verdict(ask(simulation, machine, txn)), 'INVALID');
     for (const machine of simulation.machines)
-      for (const request of [put('k'.repeat(16_385), 'v'), get('k'.repeat(16_385)), txn])
-        assert.equal(verdict(ask(simulation, machine, request)), 'INVALID');
-    for (const machine of simulation.machines) assert.equal(verdict(ask(simulation, machine, put('a', '1'))), 'done');
+      for (const request of [put('a', '1'), put('k'.repeat(16_385), 'v'), get('k'.repeat(16_385))])
+        assert.equal(verdict(ask(simulation, machine, request)), 'done');
   });
 
   it('are refused within their timeout, regardless of when the quorum is lost', () => {
