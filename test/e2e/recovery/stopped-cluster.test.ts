@@ -121,7 +121,8 @@ async function expectStaleService(site: Site, at: number, build: Build): Promise
   assert.equal(kvs.find(({ key }: { key: string }) => key === 'app/color').valueBase64, btoa('old'));
   const file = `stopped-${build.manifest.version}.backup`;
   const isCurrent = build.root === BUILD.root;
-  assert.match(await funkctl('backup', ...(isCurrent ? [] : ['--require-leader']), file), /no backup was/);
+  const refusal = await funkctl('backup', ...(isCurrent ? [] : ['--require-leader']), file);
+  assert.match(refusal, isCurrent ? /no backup was/ : /has no leader/);
   assert.equal(existsSync(`${site.home(SURVIVOR)}/${file}`), false);
   // An older funkctl cannot ask for a stale backup.
   if (!isCurrent) return;
