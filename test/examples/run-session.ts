@@ -31,17 +31,12 @@ export async function runSession(
 
 async function runStep(machine: Machine, cell: Cell, step: Step, block: Block): Promise<void> {
   if (step.saveAs !== undefined) {
-    writeFileSync(join(machine.home, step.saveAs), block.text);
+    writeFileSync(join(machine.home, step.saveAs), edit(block.text, cell, step, block));
     if (step.after !== undefined) await machine.succeed(step.after);
     return;
   }
   const transcript = splitTranscript(block);
-  let script = localize(machine, transcript.script);
-  const replacements = { ...step.replace, ...(cell.security === 'secured' && step.replaceIfSecured) };
-  for (const [printed, real] of Object.entries(replacements)) {
-    assert.ok(script.includes(printed), `${block.name} no longer has "${printed}"`);
-    script = script.replaceAll(printed, () => real);
-  }
+  let script = edit(localize(machine, transcript.script), cell, step, block);
   if (step.background !== undefined) {
     writeFileSync(join(machine.home, `${step.background}.command`), script);
     script = `background start ${step.background}`;
@@ -54,6 +49,15 @@ async function runStep(machine: Machine, cell: Cell, step: Step, block: Block): 
   if (!(step.exitCodes ?? [0]).includes(outcome.code ?? -1) || !isPrinted)
     assert.fail(`${block.name}${isPrinted ? '' : ' prints something else'}:\n${await machine.report(script, outcome)}`);
   if (step.after !== undefined) await machine.succeed(step.after);
+}
+
+/** Applies the step's replacements. */
+function edit(text: string, cell: Cell, step: Step, block: Block): string {
+  const replacements = { ...step.replace, ...(cell.security === 'secured' && step.replaceIfSecured) };
+  return Object.entries(replacements).reduce((edited, [printed, real]) => {
+    assert.ok(edited.includes(printed), `${block.name} no longer has "${printed}"`);
+    return edited.replaceAll(printed, () => real);
+  }, text);
 }
 
 /**

@@ -193,7 +193,7 @@ const INCIDENTS: readonly Incident[] = [
     name: 'a second node beside a frozen one',
     cause: async (lan) => {
       lan.signal(3, 'SIGSTOP');
-      await until('pc3 is frozen', async () => (await lan.run(1, 'status')).includes('frozen'));
+      await until('pc3 is frozen', async () => new RegExp(FROZEN).test((await lan.funkctl(1, 'check')).output));
       await lan.startSecond(3);
       const isReplaced = async (): Promise<boolean> => /^Voters: +3: 1 can fail/m.test(await lan.run(1, 'status'));
       await until('the second node has the vote', isReplaced, TIMEOUT_MS);
