@@ -5,8 +5,6 @@ import { parseTaskSets, TASK_SET_NAME, type TaskSetInfo } from '../model/workloa
 import { keyAfter, type ReadRange, toText, under } from './recipe-survey.ts';
 import { taskPrefix } from './task-store.ts';
 
-/** The maximum number of directories that a search of the store visits. */
-const STORED_SETS_MAX = 1_000;
 const ROOT: string = taskPrefix('').slice(0, -1);
 
 export interface Declaration extends TaskSetInfo {
@@ -28,11 +26,11 @@ export function findDeclarations({ members, clusterId }: NodeView): Map<string, 
   return sets;
 }
 
-/** Returns the names of the sets that have any key in the store. It takes one read for each. */
-export async function findSetsInStore(read: ReadRange): Promise<string[]> {
+/** Returns the names of the sets that have any key in the store, as far as `readsMax` reads find them, one each. */
+export async function findSetsInStore(read: ReadRange, readsMax: number = Infinity): Promise<string[]> {
   const names: string[] = [];
   const query = { ...under(ROOT), limit: 1, keysOnly: true };
-  for (let key = query.key, visited = 0; visited < STORED_SETS_MAX; visited++) {
+  for (let key = query.key, visited = 0; visited < readsMax; visited++) {
     const [first] = (await read({ ...query, key })).kvs;
     if (first === undefined) break;
     const [, name = '', part] = toText(first.key).split('/');

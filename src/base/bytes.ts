@@ -293,10 +293,13 @@ export class ByteWriter {
 export class ByteReader {
   readonly #bytes: Uint8Array;
   #at: number;
+  #itemsLeft: number;
 
-  constructor(bytes: Uint8Array, at = 0) {
+  /** `itemsMax` limits the sum of all results of {@link count}. */
+  constructor(bytes: Uint8Array, at = 0, itemsMax: number = bytes.length) {
     this.#bytes = bytes;
     this.#at = at;
+    this.#itemsLeft = itemsMax;
   }
 
   get at(): number {
@@ -354,6 +357,14 @@ export class ByteReader {
       factor *= 0x80;
     }
     throw new DecodeError('a varint is longer than eight bytes');
+  }
+
+  /** Reads the length of a list whose items take at least one byte each. */
+  count(): number {
+    const count = this.varint();
+    this.#itemsLeft -= count;
+    if (this.#itemsLeft < 0) throw new DecodeError(`too many items in a message: a list has ${count}`);
+    return count;
   }
 
   raw(count: number): Uint8Array {

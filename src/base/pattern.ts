@@ -9,6 +9,8 @@ import { parsePattern, type PatternNode, type PatternSet } from './pattern-synta
 
 /** The maximum length of a pattern, in UTF-16 code units. */
 export const PATTERN_LENGTH_MAX = 256;
+/** The maximum number of tag filters in a request or query, each of which is compiled and matched without a pause. */
+export const TAG_FILTERS_MAX = 64;
 /**
  * The maximum number of instructions that a pattern may compile to. The limit is needed because nested repetitions
  * multiply the program size.

@@ -3388,6 +3388,10 @@ export const DEFINITIONS: object = {
         "preparesForResize": {
          "type": "bool",
          "id": 4
+        },
+        "loadingNextShards": {
+         "type": "uint32",
+         "id": 5
         }
        }
       },

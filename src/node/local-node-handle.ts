@@ -209,7 +209,7 @@ export class LocalNodeHandle extends NodeHandle {
 
   /** Reports the number of shards that the application has failed to load. */
   acquireFailing(count: number): void {
-    this.#loop.post({ kind: 'applicationStatus', loading: 0, failing: count });
+    this.#loop.post({ kind: 'applicationStatus', loading: 0, loadingNext: 0, failing: count });
   }
 
   /** Reports that the application is ready to serve these shards, which were announced in a `shardsStarted` event. */

@@ -36,6 +36,6 @@ export function describeError(error: unknown): string {
 }
 
 function warn(what: string, error: unknown): void {
-  const stack = types.isNativeError(error) && !('code' in error) ? error.stack : undefined;
+  const stack = types.isNativeError(error) && !('code' in error) ? error.stack?.replace(error.message, '') : undefined;
   emitWarning(`${what}: ${describeError(error)}`, { stack });
 }

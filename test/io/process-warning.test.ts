@@ -16,6 +16,12 @@ describe("users' text", () => {
     assert.doesNotMatch(detail, /forged/);
   });
 
+  it('cannot add a frame from beyond the part of a message that is printed', (t) => {
+    const { mock } = t.mock.method(process, 'emitWarning', () => undefined);
+    errorReporter('queue')(new Error(`${'x'.repeat(2_000)}\n    at forged (x.js:1:1)`));
+    assert.doesNotMatch(JSON.stringify(mock.calls[0]?.arguments ?? assert.fail()), /forged/);
+  });
+
   it('is shortened in an error, which keeps its reason', () => {
     for (const huge of ['x'.repeat(1_000_000), 'x '.repeat(500_000)]) {
       assert.match(

@@ -15,7 +15,7 @@ import { World } from './contract/world.ts';
 
 const SEEDS = budget({ quick: 2, full: 60, long: 1_000 });
 /** Seeds that have failed. */
-const PAST_SEEDS: readonly number[] = [1_320, 1_780];
+const PAST_SEEDS: readonly number[] = [5, 15, 1_320, 1_780];
 
 it(`${SEEDS} random sequences of operations keep the contract`, async () => {
   for (const seed of [...PAST_SEEDS, ...Array.from({ length: SEEDS }, (_, i) => TEST_SEED + i)])

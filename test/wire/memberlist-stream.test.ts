@@ -223,7 +223,8 @@ describe('a stream', () => {
     ]) {
       assert.equal(decodeWhole(wire).kind, 'failed', hex(wire));
     }
-    assert.equal(decodeWhole(header(1_048_576, 0)).kind, 'more');
+    assert.equal(decodeWhole(header(65_536, 0)).kind, 'more');
+    assert.equal(decodeWhole(header(65_537, 0)).kind, 'failed');
   });
 
   it('with an unterminated record is rejected after 64 KiB', () => {

@@ -172,7 +172,7 @@ export function toKvBytes(part: KvBytes): Uint8Array {
   return toOwnBytes(part);
 }
 
-/** Throws a `TooLargeError` if a bound is longer than any request that could have written such a key. */
+/** Throws a `TooLargeError` if a bound is longer than a request may be by default. */
 export function toKeyRange(wanted: KvKeys): KeyRange {
   const bounds = typeof wanted === 'string' || wanted instanceof Uint8Array ? [wanted] : Object.values(wanted);
   for (const bound of bounds) checkSize(sizeOf(bound));

@@ -17,7 +17,7 @@ import { distance } from './vivaldi.ts';
 import { requestKeys } from './key-requests.ts';
 import type { SerfInput } from './messages.ts';
 import { INTERNAL_PREFIX, type QueryHandler, type SendDirect } from './query-handler.ts';
-import { compilePattern } from '../../base/pattern.ts';
+import { compilePattern, TAG_FILTERS_MAX } from '../../base/pattern.ts';
 import type { UserEvents } from './user-events.ts';
 
 type Request = Extract<
@@ -163,6 +163,7 @@ function validateQuery({ name, payload, tags }: QueryParameters): string | undef
   if (name === '') return 'a query needs a name';
   if (name.startsWith(INTERNAL_PREFIX) && (name !== PING || payload.length > 0))
     return `query names that start with ${INTERNAL_PREFIX} are reserved by Serf`;
+  if ((tags?.size ?? 0) > TAG_FILTERS_MAX) return `a query may filter by at most ${TAG_FILTERS_MAX} tags`;
   for (const [tag, expression] of tags ?? [])
     if (compilePattern(expression) === undefined)
       return `the filter for tag ${tag} is not a valid regular expression: ${expression}`;

@@ -32,6 +32,9 @@ export interface MessageHandlerHost extends ExchangeDependencies {
   reportTooOld(buffer: 'event' | 'query'): void;
 }
 
+/** Serf sends its messages in datagrams, so a longer one that arrives over TCP is invalid. */
+const MESSAGE_BYTES_MAX: number = 64 * 1024;
+
 export class MessageHandler {
   readonly #host: MessageHandlerHost;
   readonly #reportedAt = { event: Number.NEGATIVE_INFINITY, query: Number.NEGATIVE_INFINITY };
@@ -44,6 +47,7 @@ export class MessageHandler {
   /** Returns false if the message is unusable. */
   onMessage(bytes: Uint8Array, now: MonotonicMs, send: SendDirect): boolean {
     const { pendingQueries, broadcasts, memberRecords, queries, userEvents } = this.#host;
+    if (bytes.length > MESSAGE_BYTES_MAX) return false;
     const message = decodeSerfMessage(bytes);
     switch (message.kind) {
       case 'joinIntent':

@@ -12,19 +12,22 @@ export interface RecentSlot<Item> {
 /** The result of `remember`. `full` means that there are too many items with the same Lamport time. */
 export type RememberResult = 'new' | 'seen' | 'tooOld' | 'full';
 
-export interface RecentRingLimits {
+export interface RecentRingLimits<Item> {
   readonly times: number;
   readonly itemsPerTime: number;
+  /** If the items take more than `max` in total, the oldest slots are dropped, and their times count as seen. */
+  readonly bytes?: { readonly max: number; readonly of: (item: Item) => number };
 }
 
 export class RecentRing<Item> {
-  readonly #limits: RecentRingLimits;
+  readonly #limits: RecentRingLimits<Item>;
   readonly #isSame: (a: Item, b: Item) => boolean;
   /** The slots, indexed by Lamport time modulo the length of the array. */
   readonly #slots: ({ lamportTime: number; items: Item[] } | undefined)[];
   #minTime = 0;
+  #bytes = 0;
 
-  constructor(limits: RecentRingLimits, isSame: (a: Item, b: Item) => boolean) {
+  constructor(limits: RecentRingLimits<Item>, isSame: (a: Item, b: Item) => boolean) {
     this.#limits = limits;
     this.#isSame = isSame;
     this.#slots = new Array<undefined>(limits.times).fill(undefined);
@@ -42,13 +45,23 @@ export class RecentRing<Item> {
     const at = lamportTime % this.#limits.times;
     const slot = this.#slots[at];
     if (slot?.lamportTime !== lamportTime) {
+      this.#drop(at);
       this.#slots[at] = { lamportTime, items: [item] };
-      return 'new';
+    } else if (slot.items.some((held) => this.#isSame(held, item))) return 'seen';
+    else if (slot.items.length >= this.#limits.itemsPerTime) return 'full';
+    else slot.items.push(item);
+    this.#bytes += this.#limits.bytes?.of(item) ?? 0;
+    while (this.#bytes > (this.#limits.bytes?.max ?? 0)) {
+      const oldest = this.filled().reduce((time, one) => Math.min(time, one.lamportTime), Infinity);
+      this.#drop(oldest % this.#limits.times);
+      this.forgetBefore(oldest + 1);
     }
-    if (slot.items.some((held) => this.#isSame(held, item))) return 'seen';
-    if (slot.items.length >= this.#limits.itemsPerTime) return 'full';
-    slot.items.push(item);
     return 'new';
+  }
+
+  #drop(at: number): void {
+    for (const item of this.#slots[at]?.items ?? []) this.#bytes -= this.#limits.bytes?.of(item) ?? 0;
+    this.#slots[at] = undefined;
   }
 
   /** Returns the slots that contain items. */

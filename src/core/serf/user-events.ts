@@ -6,6 +6,10 @@ import type { SerfConfig } from './config.ts';
 import { LamportClock } from './lamport-clock.ts';
 import { RecentRing, type RememberResult } from './recent-ring.ts';
 
+/** Every push/pull carries the recent events, and must stay within its limits on bytes and items. */
+const RECENT_BYTES_MAX: number = 8 * 1024 * 1024;
+const EVENT_OVERHEAD_BYTES = 128;
+
 export class UserEvents {
   readonly clock: LamportClock = new LamportClock();
   readonly #config: SerfConfig;
@@ -13,15 +17,15 @@ export class UserEvents {
 
   constructor(config: SerfConfig) {
     this.#config = config;
-    const limits = { times: config.recentEventTimes, itemsPerTime: config.recentPerTime };
+    const bytes = { max: RECENT_BYTES_MAX, of: (event: RecentEvent) => sizeOf(event) + EVENT_OVERHEAD_BYTES };
+    const limits = { times: config.recentEventTimes, itemsPerTime: config.recentPerTime, bytes };
     this.#recent = new RecentRing<RecentEvent>(limits, isSameEvent);
   }
 
   /** Returns `new` if the event should be delivered and rebroadcast. */
   onEvent(lamportTime: number, event: RecentEvent): RememberResult | 'tooLarge' {
     this.clock.witness(lamportTime);
-    const size = utf8(event.name).length + (event.payload?.length ?? 0);
-    if (size > this.#config.userEventBytesMax) return 'tooLarge';
+    if (sizeOf(event) > this.#config.userEventBytesMax) return 'tooLarge';
     // Copy the payload, because the ring outlives the packet.
     const kept = { name: event.name, payload: event.payload?.slice() };
     return this.#recent.remember(lamportTime, this.clock.time, kept);
@@ -63,6 +67,10 @@ export class UserEvents {
   check(): void {
     this.#recent.check();
   }
+}
+
+function sizeOf({ name, payload }: RecentEvent): number {
+  return utf8(name).length + (payload?.length ?? 0);
 }
 
 function isSameEvent(a: RecentEvent, b: RecentEvent): boolean {

@@ -149,8 +149,16 @@ export type ShardingInput =
     };
 
 export type ApplicationReport =
-  /** The number of shards that an attached application is loading, and that any application has failed to load. */
-  | { readonly kind: 'applicationStatus'; readonly loading: number; readonly failing: number }
+  /**
+   * The number of shards that an attached application is loading, how many of them belong to the new set of a resize,
+   * and the number that any application has failed to load.
+   */
+  | {
+      readonly kind: 'applicationStatus';
+      readonly loading: number;
+      readonly loadingNext: number;
+      readonly failing: number;
+    }
   /** An attached application was this late with a renewal. */
   | { readonly kind: 'applicationStalled'; readonly ms: number };
 

@@ -87,6 +87,7 @@ export class ServedShards {
   /** Whether this process has never been assigned a shard. */
   #hasNeverOwned = true;
   #servingCount = 0;
+  #servingNextCount = 0;
   #loadingCount = 0;
   #edition: ServingEdition = { shardCount: 0 };
   #releasing: Release | undefined;
@@ -162,6 +163,11 @@ export class ServedShards {
     return this.#servingCount;
   }
 
+  /** How many of the served shards belong to the new set of a resize. */
+  get servingNextCount(): number {
+    return this.#servingNextCount;
+  }
+
   /** The number of this process's shards that are not served yet because the application is loading them. */
   get loadingCount(): number {
     return this.#loadingCount;
@@ -205,6 +211,7 @@ export class ServedShards {
     let isWider = false;
     let hasMoved = false;
     this.#servingCount = 0;
+    this.#servingNextCount = 0;
     this.#loadingCount = 0;
     const status = this.#status;
     const ownerOf = active?.ownerOf;
@@ -330,7 +337,7 @@ export class ServedShards {
     for (const shard of shards) {
       if (this.#status[shard] !== LOADING || this.#epochs[shard] !== epoch) continue;
       this.#status[shard] = SERVING;
-      this.#servingCount += 1;
+      this.#countServing(shard);
       this.#loadingCount -= 1;
     }
     this.#edition = { shardCount: this.#status.length };
@@ -501,7 +508,12 @@ export class ServedShards {
     this.#status[shard] = isLoading ? LOADING : SERVING;
     this.#epochs[shard] = epoch;
     if (isLoading) this.#loadingCount += 1;
-    else this.#servingCount += 1;
+    else this.#countServing(shard);
+  }
+
+  #countServing(shard: ShardId): void {
+    this.#servingCount += 1;
+    if (shard >= this.#numbering.shardCount) this.#servingNextCount += 1;
   }
 
   #acknowledge(version: LogIndex): boolean {
@@ -524,6 +536,7 @@ export class ServedShards {
     }
     this.#numbering = layoutOf(numbering);
     this.#servingCount = countOf(this.#status, SERVING);
+    this.#servingNextCount = countOf(this.#status.subarray(shardCount), SERVING);
     this.#loadingCount = countOf(this.#status, LOADING);
     this.#edition = { shardCount: slotCount(numbering) };
   }

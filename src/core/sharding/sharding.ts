@@ -78,6 +78,8 @@ const NODES_PER_BATCH_MS = 50;
 export { MapState };
 export { nextEpoch } from './map-state.ts';
 
+const NOTHING_LOADING = { loading: 0, loadingNext: 0, failing: 0 } as const;
+
 export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** All components share this object, so the cluster's timing settings take effect in all of them at once. */
   readonly #config: { -readonly [Setting in keyof ShardingConfig]: ShardingConfig[Setting] };
@@ -104,7 +106,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    * a new leader's noop is in flight (O-8).
    */
   #renewOnApply = false;
-  #application: { readonly loading: number; readonly failing: number } = { loading: 0, failing: 0 };
+  #application: Readonly<Record<'loading' | 'loadingNext' | 'failing', number>> = NOTHING_LOADING;
   #isStopped = false;
   /** The time at which the newest map was applied. */
   #proposedAt: MonotonicMs = 0;
@@ -606,7 +608,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#self.exitedBoot = boot;
     this.#self.boot = nextBoot(boot, isAttached);
     this.#participation.isWithheld = !isAttached;
-    this.#application = { loading: 0, failing: 0 };
+    this.#application = NOTHING_LOADING;
     this.#lease.onNewBoot(now);
     if (this.#hasLease && now >= this.#lease.until) {
       this.#hasLease = false;
@@ -648,7 +650,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#reportDrained(effects);
     this.#stats.shardCount = this.#maps.active?.shardCount ?? 0;
     const notLoaded = Math.min(this.#application.loading, this.#shards.servingCount);
-    this.#stats.shardsOwned = this.#shards.servingCount - notLoaded;
+    const servingNext = Math.max(0, this.#shards.servingNextCount - this.#application.loadingNext);
+    this.#stats.shardsOwned = Math.max(0, this.#shards.servingCount - notLoaded - servingNext);
     this.#stats.shardsLoading = this.#shards.loadingCount + notLoaded;
     this.#stats.shardsFailing = Math.min(this.#application.failing, this.#stats.shardsLoading);
     this.#stats.mapVersion = this.#maps.activeVersion;

@@ -117,8 +117,9 @@ export function contained<Args extends readonly unknown[]>(
 function describeError(error: unknown): { readonly message: string; readonly stack?: string } {
   try {
     if (!(error instanceof Error)) return { message: String(error) };
-    // Keep the end of the stack trace, which contains the frames.
-    return { message: String(error), ...(error.stack !== undefined && { stack: error.stack.slice(-TEXT_CHARS_MAX) }) };
+    // Keep only the first line of the message, because later ones could pass for frames.
+    const stack = error.stack?.replace(error.message, () => error.message.split('\n', 1)[0] as string);
+    return { message: String(error), ...(stack !== undefined && { stack: stack.slice(-TEXT_CHARS_MAX) }) };
   } catch {
     // Any value can be thrown, including one that cannot be converted to a string.
     return { message: 'an unprintable value was thrown' };

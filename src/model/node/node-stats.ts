@@ -142,6 +142,7 @@ export interface ShardingStats {
   /** Set on the leader while shards are placed by load. */
   load?: LoadSummary | undefined;
   shardCount: number;
+  /** The number of shards that this node serves, without the new set of a resize. */
   shardsOwned: number;
   /** The number of this node's shards that its application is still loading. */
   shardsLoading: number;

@@ -15,6 +15,8 @@ import type { NodeView } from '../../model/node/node-view.ts';
 import { readLocalStore, StoreUnavailableError } from './local-store.ts';
 
 const POLL_MS = 5_000;
+/** A poll looks for undeclared sets among this many stored ones. */
+const POLLED_SETS_MAX = 1_000;
 /** Processes load their lists at different times, and each publishes its digest up to 10 s later. */
 const LISTS_DIFFER_MS = 60_000;
 /** The time that a set's only process gets to restart. */
@@ -53,7 +55,7 @@ export class TaskMonitor {
     const [paused, undeclared]: [string[], string[]] = [[], []];
     try {
       for (const set of declared.keys()) if (await isSetPaused(this.#read, set)) paused.push(set);
-      for (const set of view.role === 'Leader' ? await findSetsInStore(this.#read) : []) {
+      for (const set of view.role === 'Leader' ? await findSetsInStore(this.#read, POLLED_SETS_MAX) : []) {
         const counts = declared.has(set) ? undefined : await countStoredTasks(this.#read, set);
         if (counts !== undefined && counts.tasks > counts.paused) undeclared.push(set);
       }

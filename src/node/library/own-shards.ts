@@ -323,10 +323,12 @@ export class ShardOwner implements OwnedShards {
       const renew = (): void => {
         awaitResponse();
         const loadingShards = this.#held.count(LOADING);
-        const failingShards = this.#failingCount;
+        const { shardCount, nextShardCount } = this.#held.layout;
+        const loading = nextShardCount === undefined ? [] : this.#held.list(LOADING);
+        const loadingNextShards = loading.filter((slot) => slot >= shardCount).length;
+        const counts = { loadingShards, loadingNextShards, failingShards: this.#failingCount };
         // As in an embedded node, `owns` knows both sets of a resize, whichever the hooks have asked for.
-        const renewal = { sentAtMs: this.#leaseClock(), loadingShards, failingShards, preparesForResize: true };
-        stream.write({ renew: renewal });
+        stream.write({ renew: { sentAtMs: this.#leaseClock(), ...counts, preparesForResize: true } });
       };
       stream.on('data', (response: OwnResponse__Output) => {
         this.#onResponse(response);

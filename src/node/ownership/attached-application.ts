@@ -309,13 +309,18 @@ class Attachment implements ApplicationListener {
   }
 
   /** Tells the node what it would see for itself in an embedded application. */
-  #reportRenewal({ loadingShards, failingShards: failing }: OwnRenew__Output, now: number): void {
+  #reportRenewal(renew: OwnRenew__Output, now: number): void {
+    const { loadingShards, loadingNextShards: loadingNext, failingShards: failing } = renew;
     const { loop } = this.#options;
     const last = this.#renewal;
     if (last === undefined) return;
     if (now - last.nextAt >= STALL_MS_MIN) loop.post({ kind: 'applicationStalled', ms: now - last.nextAt });
-    if (loadingShards !== last.loadingShards || failing !== last.failingShards)
-      loop.post({ kind: 'applicationStatus', loading: Math.max(loadingShards, failing), failing });
+    if (
+      loadingShards !== last.loadingShards ||
+      loadingNext !== last.loadingNextShards ||
+      failing !== last.failingShards
+    )
+      loop.post({ kind: 'applicationStatus', loading: Math.max(loadingShards, failing), loadingNext, failing });
   }
 
   #extend(): void {

@@ -15,7 +15,7 @@ import { STORED_CHARS_MAX } from '../failure-reports.ts';
 
 /** The size that the due time of a large delayed item is padded to. It exceeds the size of the item's first log. */
 const PADDED_DUE_BYTES = 128;
-/** Every store accepts a request with a smaller item, and with all that its life adds. */
+/** With a request limit of at least 256 KiB, a store accepts a smaller item with all that its life adds. */
 const RESERVING_ITEM_BYTES: number = 128 * 1024;
 /** The size of a dead letter's log. JSON takes up to six bytes for each character of the error. */
 const FAILURE_LOG_BYTES: number = 6 * STORED_CHARS_MAX + 100;

@@ -72,6 +72,8 @@ interface Result {
 const NOT_FOUND: Result = { status: 404, body: 'not found; see /\n' };
 const NOT_ALLOWED: Result = { status: 405, body: 'only GET and HEAD are allowed\n' };
 const CALL_PATH = '/console/ask';
+/** Makes the browser prompt for credentials in a cluster that has users, but shows the page to anyone. */
+const LOGIN_PATH = '/console/login';
 const STORE_LISTS: Readonly<Record<string, (request: ListRequest, node: VitalsSources) => Promise<object>>> = {
   '/console/keys': listKeys,
   '/console/locks': (request, { handle }) => {
@@ -170,7 +172,8 @@ export class Console {
     try {
       return await this.#respond(request, response, path);
     } catch (error) {
-      if (error instanceof PageProblem) return sendJson(response, { status: 409, body: { problem: error.message } });
+      if (error instanceof PageProblem)
+        return sendJson(response, { status: error.status, body: { problem: error.message } });
       this.#options.reportFailure(error, `${request.method} ${DATA_PATHS.includes(path) ? path : '/console/'}`);
       if (!response.headersSent) return sendJson(response, FAILED);
       response.destroy();
@@ -181,6 +184,10 @@ export class Console {
   async #respond(request: IncomingMessage, response: ServerResponse, path: string): Promise<number> {
     const refused = await this.#refusal(request, path);
     if (refused !== undefined) return sendText(response, refused);
+    if (path === LOGIN_PATH) {
+      response.writeHead(303, { ...SAFE_HEADERS, 'Cache-Control': 'no-store', Location: '../' }).end();
+      return 303;
+    }
     if (path === '/console/stream') return this.#stream(request, response);
     if (path === CALL_PATH || path === '/console/caller') {
       const peer = peerOf(request.socket, this.#options.identity);
@@ -277,16 +284,17 @@ export class Console {
     const caller = this.#callerOf(request);
     const isGuarded = DATA_PATHS.includes(path) && !PUBLIC_PATHS.includes(path) && this.#access.isRestricted(caller);
     if (!this.#access.isEnforced && !isGuarded) return undefined;
-    const refusal = await decide(this.#access, caller, isGuarded ? [READ, KNOWN] : [READ]);
-    if (refusal === undefined && path === '/' && this.#access.userOf(caller) !== undefined)
-      this.#access.record(caller, 'GET /', undefined);
+    const refusal = await decide(this.#access, caller, isGuarded || path === LOGIN_PATH ? [READ, KNOWN] : [READ]);
+    const isPage = path === '/' || path === LOGIN_PATH;
+    if (refusal === undefined && isPage && this.#access.userOf(caller) !== undefined)
+      this.#access.record(caller, `GET ${path}`, undefined);
     if (refusal === undefined || refusal.kind === 'unready') return undefined;
     // A 401 would make the browser discard a credential that may turn out to be valid.
     if (refusal.kind === 'unverified') return { status: 503, body: `${refusal.reason}\n` };
     // A browser sends its first request without credentials, and this response makes it prompt the user for them.
-    const isFirst = path === '/' && caller.token === undefined && caller.identity === undefined;
+    const isFirst = isPage && caller.token === undefined && caller.identity === undefined;
     if (!isFirst) this.#access.record(caller, `GET ${path}`, refusal);
-    if (path !== '/') return { status: refusal.kind === 'unknown' ? 401 : 403, body: `${refusal.reason}\n` };
+    if (!isPage) return { status: refusal.kind === 'unknown' ? 401 : 403, body: `${refusal.reason}\n` };
     // A browser prompts for new credentials only after a 401. With a 403, a user who lacks the permission could not
     // switch to another account.
     return { status: 401, body: `Access denied: ${refusal.reason}.\n\n${LOGIN_HELP}` };

@@ -60,19 +60,19 @@ async function describeResource(
   const oldestFirst = { limit: WAITERS_MAX, target: 'createRevision', order: 'ascend' } as const;
   const query = { ...prefixRange(toBytes(prefix)), ...oldestFirst, keysOnly: false, countOnly: false };
   const { kvs, count } = await readKeys(store, query);
-  // The prefix of an etcd lock also covers the locks and keys whose names continue it.
+  const statuses = holdStatuses(
+    kind,
+    kvs.map(({ key }) => binaryText(key).slice(prefix.length)),
+  );
+  // The prefix of an etcd lock also covers the locks and keys whose names continue it. Its clients wait for those too.
   const waiters = kvs.filter(
     ({ key, lease = NO_LEASE }) => parseResourceKey(binaryText(key), lease)?.prefix === prefix,
   );
-  const statuses = holdStatuses(
-    kind,
-    waiters.map(({ key }) => binaryText(key).slice(prefix.length)),
-  );
-  const describeWaiter = async (kv: KeyValue, at: number): Promise<ReportedWaiter> => ({
+  const describeWaiter = async (kv: KeyValue): Promise<ReportedWaiter> => ({
     key: toText(kv.key),
     keyBase64: Buffer.from(kv.key).toString('base64'),
     token: kv.createRevision,
-    standing: statuses[at] ?? 'waits',
+    standing: statuses[kvs.indexOf(kv)] ?? 'waits',
     by: toText(kv.value.subarray(0, TEXT_MAX)),
     ...(await timeOf(kv.lease ?? NO_LEASE)),
   });

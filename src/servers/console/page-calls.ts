@@ -12,9 +12,13 @@ import { accessTokenIn } from '../../api/access/authorization-header.ts';
 import { callerOf } from '../../api/access/forwarded-caller.ts';
 import { isLoopbackCaller } from './request-origin.ts';
 import type { FetchStatus } from './member-vitals.ts';
+import type { PageCaller } from './view/messages.ts';
 import { isObject } from '../../base/arguments.ts';
 
-const REQUEST_BYTES_MAX = 64 * 1024;
+/** The longest key fits in base64. */
+const REQUEST_BYTES_MAX: number = 2 * 1024 * 1024 + 1024;
+/** The maximum number of values in a request, as on the management port. */
+const REQUEST_VALUES_MAX = 10_000;
 /** The maximum nesting depth of a request. No valid management message is nested this deeply. */
 const REQUEST_DEPTH_MAX = 16;
 const ALL_PERMISSIONS: readonly ManagementPermission[] = ['read', 'operate', 'admin'];
@@ -27,16 +31,6 @@ const NO_PERMISSION = 'you have read-only access to the cluster';
 export interface PageResponse {
   readonly status: number;
   readonly body: object;
-}
-
-/** The user who is viewing the page, and the permissions that determine which actions it offers. */
-export interface PageCaller {
-  readonly isEnforced: boolean;
-  /** The user name, or an empty string for an anonymous caller. */
-  readonly user: string;
-  readonly rights: readonly ManagementPermission[];
-  /** Explains why this caller's permissions are restricted. It is empty if there is nothing to explain. */
-  readonly why: string;
 }
 
 export class PageCalls {
@@ -84,7 +78,7 @@ export class PageCalls {
     });
     return response.kind === 'done'
       ? { status: 200, body: { response: toJsonValue(response.response) } }
-      : problem(response.status === UNAUTHENTICATED ? 401 : 409, response.text);
+      : problem(DENIAL_STATUSES.get(response.status) ?? 409, response.text);
   }
 
   /** Fetches a node's status with the permissions of the user who is viewing the page. */
@@ -123,8 +117,11 @@ export class PageCalls {
   }
 }
 
-/** The gRPC status code for missing or invalid credentials. */
-const UNAUTHENTICATED = 16;
+/** The HTTP statuses for gRPC's UNAUTHENTICATED and PERMISSION_DENIED. */
+const DENIAL_STATUSES: ReadonlyMap<number, number> = new Map([
+  [16, 401],
+  [7, 403],
+]);
 
 function problem(status: number, text: string): PageResponse {
   return { status, body: { problem: text } };
@@ -168,7 +165,7 @@ async function readCall(request: IncomingMessage): Promise<Call | string> {
     const { method, node, request: fields } = call;
     const isNodeValid = node === undefined || typeof node === 'string';
     if (typeof method === 'string' && isObject(fields) && isNodeValid)
-      return findFault(fields, REQUEST_DEPTH_MAX) ?? { method, request: fields, node };
+      return findFault(fields, REQUEST_DEPTH_MAX, { values: 0 }) ?? { method, request: fields, node };
   } catch {
     // Malformed JSON gets the same response as JSON of the wrong shape.
   }
@@ -176,13 +173,14 @@ async function readCall(request: IncomingMessage): Promise<Call | string> {
 }
 
 /** Returns an error message if the request cannot be encoded safely, and undefined otherwise. */
-function findFault(value: unknown, depthLeft: number): string | undefined {
+function findFault(value: unknown, depthLeft: number, seen: { values: number }): string | undefined {
+  if (++seen.values > REQUEST_VALUES_MAX) return `a request may contain at most ${REQUEST_VALUES_MAX} values`;
   if (typeof value !== 'object' || value === null) return undefined;
   if (depthLeft === 0) return `a request may be nested at most ${REQUEST_DEPTH_MAX} levels deep`;
   // For a bytes field, protobufjs accepts any object with a `length` and allocates that many bytes.
   if (!Array.isArray(value) && 'length' in value) return 'a request must not have a field named "length"';
   for (const part of Object.values(value)) {
-    const fault = findFault(part, depthLeft - 1);
+    const fault = findFault(part, depthLeft - 1, seen);
     if (fault !== undefined) return fault;
   }
   return undefined;

@@ -10,14 +10,17 @@ import { readKeys } from './store-reads.ts';
 import type { DeadLetterRow, DirectoryRow, KeyRow, ListPage, QueueRow, ScheduleRow } from './view/lists.ts';
 import { leaseText } from './view/lock-resources.ts';
 
+const DIRECTORY_BYTES_MAX = 2_048;
+
 /** Lists one level of keys and directories, or all keys with the prefix that contain the search text. */
 export function listKeys(request: ListRequest): Promise<ListPage<KeyRow | DirectoryRow>> {
   const { store, prefix, find } = request;
   const directoryOf = (key: string): string | undefined => {
     // A slash directly after the prefix is part of the name, because etcd users often start their keys with one.
     const directory = key.slice(0, key.indexOf('/', prefix.length + 1) + 1);
-    // The page could not open a directory whose name is not text.
-    return find === '' && directory !== '' && isText(directory) ? directory : undefined;
+    // The page could not open a directory whose name is not text, or does not fit in a URL.
+    const canOpen = directory !== '' && directory.length <= DIRECTORY_BYTES_MAX && isText(directory);
+    return find === '' && canOpen ? directory : undefined;
   };
   const rules: ListRules = {
     itemOf: (key) => directoryOf(key) ?? (key.includes(find) ? key : undefined),

@@ -151,7 +151,7 @@ async function readBatch(store: StoreAccess, range: KeyRange, limit: number): Re
   try {
     return await readKeys(store, { ...range, limit, keysOnly: true, countOnly: false });
   } catch (error) {
-    if (limit <= BATCH_KEYS_MIN || !(error instanceof PageProblem)) throw error;
+    if (limit <= BATCH_KEYS_MIN || !(error instanceof PageProblem) || error.status === 403) throw error;
     return await readBatch(store, range, BATCH_KEYS_MIN);
   }
 }

@@ -6,18 +6,22 @@ import { PageProblem } from './page-problem.ts';
 
 type Done = Extract<StoreResponse, { kind: 'done' }>;
 
-/** etcd's error message for denied access, and the advice that the page shows instead. */
-const DENIED = 'etcdserver: permission denied';
 const NO_ROLE =
   'None of your roles grants access to all the keys that this view reads. ' +
   'Enter a prefix that you may read. An admin can grant access with funkctl role grant and funkctl user grant.';
+/** The advice that the page shows instead of etcd's error messages for denied access. */
+const DENIALS: ReadonlyMap<string, string> = new Map([
+  ['etcdserver: permission denied', NO_ROLE],
+  ['etcdserver: user name is empty', 'This cluster has users. Log in to see its keys.'],
+]);
 
 /** Sends a request to the store. Rejects with {@link PageProblem} if it fails. */
 export function callStore(store: StoreAccess, request: StoreRequest): Promise<Done> {
   return new Promise((resolve, reject) => {
     store.submit(request, (response) => {
-      if (response.kind === 'done') resolve(response);
-      else reject(new PageProblem(response.reason === DENIED ? NO_ROLE : response.reason));
+      if (response.kind === 'done') return resolve(response);
+      const denial = DENIALS.get(response.reason);
+      reject(denial === undefined ? new PageProblem(response.reason) : new PageProblem(denial, 403));
     });
   });
 }

@@ -9,7 +9,7 @@ export function registerSharding(families: Families): void {
   );
   families.gauge(
     'funknode_sharding_shards_owned',
-    'Shards assigned to this node in the active map.',
+    'Shards that this node serves, without the new set of a resize.',
     ({ stats }) => stats.sharding.shardsOwned,
   );
   families.gauge(

@@ -10,7 +10,7 @@ import { rpcLogLevel } from './log-lines.ts';
 import type { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
 import type { CommandResult } from './session.ts';
-import { compilePattern } from '../../base/pattern.ts';
+import { compilePattern, TAG_FILTERS_MAX } from '../../base/pattern.ts';
 import type { Member } from '../../model/gossip/member.ts';
 
 const INTERNAL_PREFIX = '_serf_';
@@ -204,9 +204,11 @@ interface MemberFilter {
 
 /**
  * Implements the filters of `members-filtered`, which are regular expressions that must match the whole name, status or
- * tag value. See serf-wire.md 20.3. Returns the matching members, or undefined if an expression is invalid.
+ * tag value. See serf-wire.md 20.3. Returns the matching members, or undefined if an expression is invalid or
+ * there are too many.
  */
 function filterMembers<M extends Member>(members: readonly M[], { name, status, tags }: MemberFilter): M[] | undefined {
+  if (tags.size > TAG_FILTERS_MAX) return undefined;
   const byName = compileOptional(name);
   const byStatus = compileOptional(status);
   const byTags = [...tags].map(([tag, expression]) => ({ tag, matches: anchored(expression) }));

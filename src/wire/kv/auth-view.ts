@@ -68,7 +68,7 @@ export function readAuthView(reader: ByteReader): AuthView {
 
 /** Reads a count, followed by that many items. */
 export function readList<T>(reader: ByteReader, readOne: () => T): T[] {
-  const count = reader.varint();
+  const count = reader.count();
   if (count > COUNT_MAX) throw new DecodeError(`too many items in a response: ${count}`);
   const list: T[] = [];
   for (let i = 0; i < count; i++) list.push(readOne());

@@ -193,8 +193,8 @@ export function isPlainPut(item: Uint8Array): boolean {
 }
 
 /** Decodes an item. Keys and values are views into `bytes`. Throws {@link DecodeError} if the data is malformed. */
-export function decodeKvItem(bytes: Uint8Array): KvItem {
-  const reader = new ByteReader(bytes);
+export function decodeKvItem(bytes: Uint8Array, partsMax?: number): KvItem {
+  const reader = new ByteReader(bytes, 0, partsMax);
   const item = readItem(reader);
   reader.end();
   return item;

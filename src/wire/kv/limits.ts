@@ -21,6 +21,11 @@ export const KV_LARGE_BYTES_MAX: number = 2 * 1024 * 1024 * 1024;
 export const SHORT_KEY_BYTES_MAX: number = 16 * 1024;
 /** The highest limit that `--max-txn-ops` can set. */
 export const LARGE_TXN_PARTS_MAX = 65_536;
+/**
+ * The maximum number of operations, results and keys in a peer's frame, which take far more memory than bytes. It is
+ * twice what the largest transaction has. Larger responses are sent in chunks.
+ */
+export const FRAME_ITEMS_MAX = 400_000;
 /** The maximum number of requests in one log entry. */
 export const KV_BATCH_ITEMS_MAX = 1_024;
 /** The maximum lease TTL, which is about 285 years, as in etcd. */

@@ -192,7 +192,7 @@ function readResult(reader: ByteReader, depth: number): KvResult {
     }
     case 4: {
       const succeeded = reader.bool();
-      const count = reader.varint();
+      const count = reader.count();
       if (depth > KV_TXN_PARTS_MAX || count > LARGE_TXN_PARTS_MAX)
         throw new DecodeError('a transaction has too many results');
       return { kind: 'txn', succeeded, results: Array.from({ length: count }, () => readResult(reader, depth + 1)) };
@@ -265,7 +265,7 @@ export function writeKvs(out: ByteWriter, kvs: readonly KeyValue[]): void {
 }
 
 export function readKvs(reader: ByteReader, hasLeases: boolean): KeyValue[] {
-  const count = reader.varint();
+  const count = reader.count();
   const kvs: KeyValue[] = [];
   for (let i = 0; i < count; i++) {
     const kv = readKeyValue(reader);

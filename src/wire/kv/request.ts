@@ -9,7 +9,7 @@ import { readLease, writeLease } from './lease.ts';
 import { readQuery, writeQuery } from './operation.ts';
 import { isReadOnly } from './store-checks.ts';
 import { readStoreOperation, writeStoreOperation } from './store-operation.ts';
-import { SHORT_KEY_BYTES_MAX } from './limits.ts';
+import { FRAME_ITEMS_MAX, SHORT_KEY_BYTES_MAX } from './limits.ts';
 
 const ITEM = 1;
 const READ = 2;
@@ -112,7 +112,7 @@ export function readForwardedRequest(reader: ByteReader): ForwardedKvRequest {
     case ITEM:
     case PIPELINED_ITEM: {
       const item = reader.blob();
-      const read = decodeKvItem(item);
+      const read = decodeKvItem(item, FRAME_ITEMS_MAX);
       if (!isAllowedFromPeer(read)) throw new DecodeError(`a peer must not send requests of type ${read.kind}`);
       return form === ITEM ? { kind: 'item', item } : { kind: 'item', item, after: readWriteIds(reader) };
     }
@@ -147,7 +147,7 @@ function writeWriteIds(out: ByteWriter, writes: readonly WriteId[]): void {
 }
 
 function readWriteIds(reader: ByteReader): WriteId[] {
-  const length = reader.varint();
+  const length = reader.count();
   checkWriteCount(length);
   return Array.from({ length }, () => ({ session: reader.varint(), seq: reader.varint() }));
 }

@@ -169,7 +169,7 @@ function readCompare(reader: ByteReader): StoreCompare {
 }
 
 export function readList<T>(reader: ByteReader, partsMax: number, readOne: () => T): T[] {
-  const count = reader.varint();
+  const count = reader.count();
   if (count > partsMax) throw new DecodeError(`too many comparisons or operations in a transaction: ${count}`);
   const parts: T[] = [];
   for (let i = 0; i < count; i++) parts.push(readOne());

@@ -54,11 +54,9 @@ export type StreamProgress =
   | { readonly kind: 'message'; readonly message: StreamMessage }
   | { readonly kind: 'failed'; readonly failure: DecodeFailure };
 
-/**
- * These two limits come from memberlist (serf-wire.md 7.3, 7.5). In practice, `STREAM_NODES_BYTES_MAX` is reached
- * before the limit on the number of nodes.
- */
-const STREAM_NODES_MAX = 1_048_576;
+/** This is far above the limit on members. memberlist allows 16 times as many, which would not fit in a small heap. */
+const STREAM_NODES_MAX = 65_536;
+/** This limit comes from memberlist (serf-wire.md 7.5). */
 const STREAM_USER_BYTES_MAX: number = 20 * 1_024 * 1_024;
 /**
  * The maximum total size of the node records in a push/pull. A full table of 4096 nodes with 512 bytes of metadata each

@@ -9,6 +9,11 @@ import { DecodeError } from '../../base/errors.ts';
 
 /** The push/pull limit of 20 MiB, plus an allowance for its envelope. */
 export const MSGPACK_BYTES_MAX: number = 21 * 1024 * 1024;
+/**
+ * The maximum total number of array elements and map entries that one reader accepts. An item can take one byte on the
+ * wire, or less when compressed, but a hundred in memory.
+ */
+export const MSGPACK_ITEMS_MAX = 524_288;
 /** The maximum depth to which `value` reads nested maps and arrays. Real messages need four levels. */
 export const MSGPACK_DEPTH_MAX = 16;
 
@@ -39,6 +44,7 @@ export class MsgpackReader {
   readonly #view: DataView;
   readonly #bytesMax: number;
   #at: number;
+  #items = 0;
 
   constructor(bytes: Uint8Array, at = 0, bytesMax: number = MSGPACK_BYTES_MAX) {
     this.#bytes = bytes;
@@ -260,6 +266,8 @@ export class MsgpackReader {
     // Each item takes at least one byte, so a count above the remaining size means that the data is incomplete.
     if (count > this.left)
       throw new NeedMoreBytes(`${kind.what} has length ${count}, but only ${this.left} bytes remain`);
+    this.#items += count;
+    if (this.#items > MSGPACK_ITEMS_MAX) throw new DecodeError(`a message has more than ${MSGPACK_ITEMS_MAX} items`);
     return count;
   }
 

@@ -5,6 +5,7 @@
 import { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import type { MemberId } from '../../model/ids.ts';
+import { FRAME_ITEMS_MAX } from '../kv/limits.ts';
 import {
   encodeEnvelope,
   type Envelope,
@@ -52,7 +53,7 @@ export class FrameCodec {
       const envelope = readEnvelope(reader);
       known = cacheEnvelope(this.#read, hash, { envelope, bytes: new Uint8Array(bytes.subarray(0, reader.at)) });
     }
-    return readFrame(known.envelope, new ByteReader(bytes, known.bytes.length));
+    return readFrame(known.envelope, new ByteReader(bytes, known.bytes.length, FRAME_ITEMS_MAX));
   }
 }
 

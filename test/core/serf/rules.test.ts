@@ -284,6 +284,18 @@ describe('incoming user events', () => {
     assert.equal(ring.remember(8, 9, 'd'), 'seen');
     ring.check();
   });
+
+  it('are forgotten, oldest first, when they take too much space, but are not accepted again', () => {
+    const bytes = { max: 5, of: (item: string) => item.length };
+    const ring = new RecentRing<string>({ times: 4, itemsPerTime: 9, bytes }, (a, b) => a === b);
+    for (const time of [1, 2, 3]) assert.equal(ring.remember(time, 4, 'ab'), 'new');
+    assert.equal(ring.remember(1, 4, 'ab'), 'seen');
+    assert.equal(ring.remember(6, 7, 'abc'), 'new');
+    assert.deepEqual(
+      ring.filled().map(({ lamportTime }) => lamportTime),
+      [6, 3],
+    );
+  });
 });
 
 describe('incoming queries', () => {

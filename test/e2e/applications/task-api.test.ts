@@ -106,3 +106,17 @@ it('lists, shows and changes tasks in any process', async () => {
   assert.ok(commands.includes('pause task relay'));
   assert.doesNotMatch(commands.join(), /secret|acme|no route/);
 });
+
+it('lists every one of 1,200 stored sets that no process declares', async () => {
+  await using cluster = new OperatedCluster(false);
+  const { management } = await cluster.start('n1', { checks: 1, others: {} });
+  using client = await connectManagement(management);
+  const sets = names(0, 1_200);
+  for (let at = 0; at < sets.length; at += 50)
+    await Promise.all(sets.slice(at, at + 50).map((set) => client.operations.putTask({ set, key: 'a' }, '1')));
+  const listed = (await client.operations.listTaskSets()).sets.filter(({ processes }) => processes === 0);
+  assert.deepEqual(
+    listed.map(({ name }) => name),
+    sets.toSorted(),
+  );
+});

@@ -81,6 +81,10 @@ describe("the console's previews", { skip: skipWithout('chromium') }, () => {
     await button('Drain…').click();
     await page.getByText(/shards will move/).waitFor();
     assert.equal(await page.getByText('until the pause ends').count(), 0);
+    const client = await (nodes.get('n1') as NodeProcess).client();
+    await client.configureShards({ nodeWeights: [{ node: 'n2', weight: 9 }] });
+    await page.getByText(/only this node's 3,33[34] move now/).waitFor();
+    await client.configureShards({ nodeWeights: [{ node: 'n2', weight: 1 }] });
     await confirm('Drain');
     await shards('0');
     await operations.resume('test');

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { skipWithout } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { OperatedCluster } from '../applications/support/operated-cluster.ts';
 import { E2E_TIMEOUT_MS } from '../support/node-process.ts';
 import { accessibilityFaults, startChromium } from './support/chromium.ts';
@@ -46,6 +47,13 @@ it('counts, pages, searches and changes tasks', { skip: skipWithout('chromium') 
   await perform('Save');
   await page.getByText('{"seen":{"saves":true}}').waitFor();
   assert.deepEqual(await accessibilityFaults(page), []);
+  const configIs = (text: string): Promise<void> =>
+    until(`the config is ${text}`, async () => (await page.getByLabel('Config').inputValue()) === text);
+  await configIs('{"saves":true}');
+  await page.getByLabel('Config').fill('{"mine":1}');
+  await cluster.ctl('tasks put checks z?<i>&#x {"theirs":2}');
+  await page.getByRole('button', { name: 'Discard my changes' }).click();
+  await configIs('{"theirs":2}');
   await perform('Restart');
   await row(/^z\S+ n2 running 1 /);
   await perform('Pause');

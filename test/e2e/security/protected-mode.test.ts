@@ -100,7 +100,7 @@ describe('a neighbor of a default cluster', { skip: skipWithoutNamespaces() }, (
       for (const [call, outcome] of outcomes) {
         if (served.includes(call))
           assert.doesNotMatch(outcome, /^(PERMISSION|UNAUTH|INTERNAL|DEADLINE|40[13]|50)/, call);
-        else assert.match(outcome, call.includes('/console/ask') ? /^409/ : /^(PERMISSION_DENIED|403) /, call);
+        else assert.match(outcome, /^(PERMISSION_DENIED|403)\b/, call);
       }
     });
 

@@ -11,7 +11,7 @@ import type { ClusterStateMessage } from '../../../src/servers/console/view/mess
 import type { AccessControl } from '../../../src/api/access/access-control.ts';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import type { CallManagement, LocalResponse, LocalCall } from '../../../src/api/local-calls.ts';
-import type { PageCaller } from '../../../src/servers/console/page-calls.ts';
+import type { PageCaller } from '../../../src/servers/console/view/messages.ts';
 import { Console } from '../../../src/servers/console/console.ts';
 import { foreignHost, isForeignScript } from '../../../src/servers/console/request-origin.ts';
 import { PageFiles } from '../../../src/servers/console/page-files.ts';
@@ -115,7 +115,8 @@ describe('the console on the HTTP port', () => {
         .status;
     assert.equal(await post('funk.v1.Kv/Range', { key: { length: 2e9 } }), 400);
     assert.equal(await post('funk.v1.Kv/Range', { key: JSON.parse(`${'['.repeat(100)}${']'.repeat(100)}`) }), 400);
-    assert.equal(await post('constructor', {}), 404);
+    assert.equal(await post('funk.v1.Kv/Range', { key: Array(10_000).fill({}) }), 400);
+    assert.equal(await post('constructor', { key: 'x'.repeat(2 * 1024 * 1024) }), 404);
   });
 
   it('serves its vitals only under its own name, and never to other sites', async () => {

@@ -115,6 +115,14 @@ describe('the list of keys', () => {
     assert.ok(cursors.every(({ length }) => length < 10));
   });
 
+  it('lists the keys of a directory whose name would not fit in a URL', async () => {
+    const { rows } = await listKeys(requestFor([`${'a'.repeat(70_000)}/1`, 'b/1']));
+    assert.deepEqual(
+      rows.map(({ kind }) => kind),
+      ['key', 'directory'],
+    );
+  });
+
   it('explains how to get access, and stops when the browser has gone', async () => {
     const request = requestFor(many);
     await assert.rejects(listKeys({ ...request, signal: AbortSignal.abort() }), /canceled/);
@@ -151,6 +159,13 @@ describe('the list of locks', () => {
     const keys = ['read/1', 'read/2', 'write/3', 'read/4'].map((key) => held(`s/.read-write-lock/c/${key}`));
     assert.deepEqual(await describeLocks(...keys), ['read-write-lock c: has,has,waits,waits +0']);
     assert.deepEqual(await describeLocks(...keys.slice(2)), ['read-write-lock c: has,waits +0']);
+  });
+
+  it('lets an etcd client wait for an older lock whose name continues its own', async () => {
+    assert.deepEqual(await describeLocks(held('db/users/ff'), held('db/ff')), [
+      'etcd db: waits +0',
+      'etcd db/users: has +0',
+    ]);
   });
 
   it('has running jobs and the locks of etcd clients, but no other keys with a lease', async () => {

@@ -7,7 +7,7 @@ import type { AccessToken } from '../../../src/model/security/auth.ts';
 import { AuditLog } from '../../../src/servers/access/audit-log.ts';
 import type { UserAccess, UserAccessOptions } from '../../../src/servers/access/user-access.ts';
 import { Console } from '../../../src/servers/console/console.ts';
-import type { PageCaller } from '../../../src/servers/console/page-calls.ts';
+import type { PageCaller } from '../../../src/servers/console/view/messages.ts';
 import { PageFiles } from '../../../src/servers/console/page-files.ts';
 import { createHttpServer } from '../../../src/servers/metrics/http-server.ts';
 import { failTest } from '../../fake-failures.ts';

@@ -118,10 +118,11 @@ class StandbyPlacement {
 
   /**
    * Moves standbys from heavily loaded nodes to lightly loaded ones. Returns false if no single move improves the
-   * balance.
+   * balance. A leaving owner's shards keep their standbys, because the plan is to promote those (PL-5).
    */
   *balance(): Sliced<boolean> {
-    const order = visitingOrder(this.#request.avoided.starts);
+    const { avoided, targets, ownerOf } = this.#request;
+    const order = visitingOrder(avoided.starts);
     yield 2 * order.length;
     let hasMoved = false;
     for (const [rank, column] of this.columns.entries()) {
@@ -129,6 +130,7 @@ class StandbyPlacement {
         const shard = order[i] as number;
         const target = column[shard] as number;
         if (target === NO_STANDBY || this.#isOpen[target] !== true) return 2;
+        if ((targets[ownerOf[shard] as number] as Target).kind === 'leaving') return 2;
         const level = (this.#loads[target] as number) / (this.#weights[target] as number);
         const other = this.#bestFor(shard, rank, level - ROUNDING);
         if (other !== NO_TARGET) {

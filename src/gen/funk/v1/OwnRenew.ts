@@ -6,6 +6,7 @@ export interface OwnRenew {
   'loadingShards'?: (number);
   'failingShards'?: (number);
   'preparesForResize'?: (boolean);
+  'loadingNextShards'?: (number);
 }
 
 export interface OwnRenew__Output {
@@ -13,4 +14,5 @@ export interface OwnRenew__Output {
   'loadingShards': (number);
   'failingShards': (number);
   'preparesForResize': (boolean);
+  'loadingNextShards': (number);
 }

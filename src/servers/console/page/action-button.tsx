@@ -67,7 +67,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   const labels = useNodeLabels();
   const { clusterState } = usePageState();
   const outlook = clusterState && action.outlook?.(clusterState);
-  const isPaused = action.ignoresPause !== true && clusterState !== undefined && clusterState.node.pauses.length > 0;
+  const isPaused = clusterState !== undefined && clusterState.node.pauses.length > 0;
   const [typed, setTyped] = useState('');
   const [progress, setProgress] = useState<Progress>({ kind: 'confirming' });
   useEffect(() => dialog.current?.showModal(), []);
@@ -102,7 +102,9 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
       {outlook !== undefined && progress.kind === 'confirming' && (
         <p class={`outlook ${outlook.severity}`}>{labels.inText(outlook.text)}</p>
       )}
-      {action.plan !== undefined && isOffered && <Plan request={action.plan} isPaused={isPaused} />}
+      {action.plan !== undefined && isOffered && (
+        <Plan request={action.plan} empties={action.empties} isPaused={isPaused} />
+      )}
       <p class="same">
         Equivalent command: <code>{action.command}</code>
       </p>
@@ -151,17 +153,28 @@ interface PlanResponse {
 /** The plan is refreshed at this interval, because the cluster may change while the user decides. */
 const PLAN_MS = 4_000;
 
-function Plan({ request, isPaused }: { readonly request: object; readonly isPaused: boolean }): JSX.Element {
+interface PlanProps {
+  readonly request: object;
+  readonly empties: Action['empties'];
+  readonly isPaused: boolean;
+}
+
+function Plan({ request, empties, isPaused }: PlanProps): JSX.Element {
   const polled = usePolled((signal) => callNode<PlanResponse>('funk.v1.Node/PlanShards', request, { signal }), {
     subject: JSON.stringify(request),
     everyMs: PLAN_MS,
   });
   if (polled.response === undefined && polled.problem === undefined) return <p class="quiet">Loading the preview…</p>;
+  const urgent = polled.response?.nodes.find(({ nodeId }) => nodeId === empties)?.before ?? 0;
   return (
     <>
       <LoadState polled={polled} what="The planned moves" />
-      {isPaused && (polled.response?.moved ?? 0) > 0 && (
-        <p>Moves are paused, so these will wait until the pause ends.</p>
+      {isPaused && (polled.response?.moved ?? 0) > urgent && (
+        <p>
+          Moves are paused, so{' '}
+          {urgent === 0 ? 'these' : `only this node's ${countText(urgent)} move now, and the others`} will wait until
+          the pause ends.
+        </p>
       )}
       {polled.response !== undefined && <PlannedMoves response={polled.response} />}
     </>

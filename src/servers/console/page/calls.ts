@@ -1,17 +1,9 @@
 /** Requests data that the node's change stream does not include. */
-import type { ManagementPermission } from '../../../model/security/access.ts';
-
-/** The current user, as identified by the node. */
-export interface PageCaller {
-  readonly isEnforced: boolean;
-  readonly user: string;
-  readonly rights: readonly ManagementPermission[];
-  /** Explains why actions are unavailable. It is empty if they are available. */
-  readonly why: string;
-}
 
 /** The node could not be reached, or did not respond in time. Any other error is the node's own refusal. */
 export class NoResponseError extends Error {}
+/** The user may not make the request. Repeating it would only fill the audit log. */
+export class DeniedError extends Error {}
 
 interface CallOptions {
   readonly signal: AbortSignal;
@@ -39,13 +31,16 @@ export async function fetchFromNode<Response extends object>(
   signal: AbortSignal,
   init: RequestInit = {},
 ): Promise<Response> {
-  const text = await fetch(path, { ...init, cache: 'no-store', signal })
-    .then((response) => response.text())
-    .catch(() => Promise.reject(new NoResponseError('the node is not responding')));
+  const { status, text } = await fetch(path, { ...init, cache: 'no-store', signal })
+    .then(async (response) => ({ status: response.status, text: await response.text() }))
+    .catch(() => ({ status: 502, text: '' }));
+  // The node never uses these statuses, but a proxy in front of it does.
+  if (status === 502 || status === 504) throw new NoResponseError('the node is not responding');
+  const Failure = status === 401 || status === 403 ? DeniedError : Error;
   // Errors from the HTTP server itself are plain text.
-  if (!text.startsWith('{')) throw new Error(text.trim() || 'the node returned an empty response');
+  if (!text.startsWith('{')) throw new Failure(text.trim() || 'the node returned an empty response');
   const parsed = JSON.parse(text) as Response & { readonly problem?: string };
-  if (parsed.problem !== undefined) throw new Error(parsed.problem);
+  if (parsed.problem !== undefined) throw new Failure(parsed.problem);
   return parsed;
 }
 

@@ -19,21 +19,23 @@ export function LoadState({
 }: LoadStateProps): JSX.Element | null {
   const age = useElapsedSince(at);
   if (response === undefined && problem === undefined) return what === undefined ? <p class="quiet">Loading…</p> : null;
+  const refresh = (
+    <button type="button" class="action small" onClick={again}>
+      Refresh
+    </button>
+  );
   if (response === undefined)
     return (
       <p class="load-state failed" role="alert">
         {what !== undefined && `${what} are unavailable: `}
-        {problem}
+        <span>{problem}</span> {refresh}
       </p>
     );
   if (problem === undefined && (everyMs === 0 || age < everyMs + OVERDUE_MS)) return null;
   return (
     <p class={problem === undefined ? 'load-state quiet' : 'load-state failed'}>
       {what === undefined ? 'This data is' : `${what} are`} {formatDuration(age, 'short')} old
-      {problem !== undefined && `, because ${problem}`}.{' '}
-      <button type="button" class="action small" onClick={again}>
-        Refresh
-      </button>
+      {problem !== undefined && `, because ${problem}`}. {refresh}
     </p>
   );
 }

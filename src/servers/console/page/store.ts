@@ -5,7 +5,8 @@ import { type TimelineEvent, timelineEventsBetween } from '../view/timeline-even
 import type { StateSpan } from '../view/events.ts';
 import type { ClusterStateMessage } from '../view/messages.ts';
 import { type ClusterState, withMessage } from '../view/cluster-state.ts';
-import { fetchFromNode, type PageCaller } from './calls.ts';
+import type { PageCaller } from '../view/messages.ts';
+import { fetchFromNode } from './calls.ts';
 import { firstResponding, type Follower, followNode, readState } from './follow.ts';
 import { whileVisible } from './visibility.ts';
 

@@ -1,6 +1,6 @@
 /** Shows the task sets, a page of one set's tasks, or one task. */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { TaskInfo__Output as Task } from '../../../gen/funk/v1/TaskInfo.ts';
 import type { TaskSetSummary__Output as TaskSet } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TaskSetsResponse__Output as TaskSets } from '../../../gen/funk/v1/TaskSetsResponse.ts';
@@ -147,10 +147,16 @@ interface TaskDetailsProps {
 function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element {
   const polled = useTasksCall<Tasks>('GetTask', { set, key });
   const mayOperate = useHasPermission('operate');
-  const [draft, setDraft] = useState<string>();
+  /** `base` is the config that the user began to edit. */
+  const [draft, setDraft] = useState<{ readonly base: string; readonly text: string }>();
   const task = polled.response?.tasks[0];
+  const isOutdated = draft !== undefined && task !== undefined && draft.base !== task.configJson;
+  const isSaved = isOutdated && isSameJson(draft.text, task.configJson);
+  useEffect(() => {
+    if (isSaved) setDraft(undefined);
+  }, [isSaved]);
   if (task === undefined) return <LoadState polled={polled} />;
-  const config = draft ?? task.configJson;
+  const config = draft?.text ?? task.configJson;
   return (
     <div class="task-list">
       <LoadState polled={polled} />
@@ -171,8 +177,18 @@ function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element
             value={config}
             readOnly={!mayOperate}
             spellcheck={false}
-            onInput={({ currentTarget }) => setDraft(currentTarget.value)}
+            onInput={({ currentTarget }) =>
+              setDraft({ base: draft?.base ?? task.configJson, text: currentTarget.value })
+            }
           />
+          {isOutdated && !isSaved && (
+            <p role="alert">
+              The config has changed since you began to edit it.{' '}
+              <button type="button" class="action small" onClick={() => setDraft(undefined)}>
+                Discard my changes
+              </button>
+            </p>
+          )}
           <p class="actions">
             <ActionButton action={taskAction('Save', set, key, config)} isDisabled={config === task.configJson} />
             <ActionButton action={taskAction('Delete', set, key)} />
@@ -181,6 +197,15 @@ function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element
       )}
     </div>
   );
+}
+
+function isSameJson(text: string, json: string): boolean {
+  try {
+    return JSON.stringify(JSON.parse(text)) === JSON.stringify(JSON.parse(json));
+  } catch {
+    // The user is still typing.
+    return false;
+  }
 }
 
 function Missing({ missing }: Pick<Tasks, 'missing'>): JSX.Element | null {

@@ -4,7 +4,7 @@
  */
 import { useEffect, useState } from 'preact/hooks';
 import { errorMessage } from '../../../model/text/error-text.ts';
-import { NoResponseError } from './calls.ts';
+import { DeniedError, NoResponseError } from './calls.ts';
 import { usePageState } from './hooks.ts';
 import { whileVisible } from './visibility.ts';
 
@@ -59,6 +59,7 @@ export function usePolled<Result>(
         const keeps = (old: typeof known): boolean => error instanceof NoResponseError && old.subject === subject;
         if (!signal.aborted)
           setKnown((old) => ({ ...(keeps(old) ? old : PENDING), subject, problem: errorMessage(error) }));
+        if (error instanceof DeniedError) return;
       }
       if (everyMs > 0) setTimeout(() => void poll(signal), pauseMs);
     };

@@ -21,8 +21,8 @@ export interface Action {
   readonly request: object;
   /** The `PlanShards` request that previews which shards would move. */
   readonly plan?: object;
-  /** Set if the planned moves happen even while voluntary moves are paused. */
-  readonly ignoresPause?: true;
+  /** The node that loses all its shards, which move even while voluntary moves are paused. */
+  readonly empties?: string;
   /** Returns what else would happen in the cluster's current state. */
   readonly outlook?: (clusterState: ClusterState) => Outlook;
   /** The text that the user must type to confirm an irreversible action. */
@@ -58,7 +58,7 @@ export function actionsFor(
             method: 'funk.v1.Node/Drain',
             request: node,
             plan: { change: { exclude: [name] } },
-            ignoresPause: true as const,
+            empties: name,
           },
         ]
       : []),
@@ -121,7 +121,7 @@ export function actionsFor(
       method: 'funk.v1.Node/RemoveNode',
       request: node,
       ...(canOwnShards && { plan: { without: [name] } }),
-      ignoresPause: true,
+      empties: name,
       outlook: (clusterState) => removalOutlook(clusterState, name),
       typed: name,
     },

@@ -2,6 +2,7 @@
  * The messages that a node sends to the console in a browser: the full state first, and then the changes. They are sent
  * as JSON, so they use only plain types.
  */
+import type { ManagementPermission } from '../../../model/security/access.ts';
 import type { MemberStatus } from '../../../model/gossip/member.ts';
 
 /** A state update. Each part that is present is complete and replaces its previous value. */
@@ -91,4 +92,14 @@ export interface MapPart {
   readonly epochOf: string;
   /** The standbys by rank, each encoded like `ownerOf`. 65,535 means no standby. */
   readonly standbys: readonly string[];
+}
+
+/** The user who is viewing the page, and the permissions that determine which actions it offers. */
+export interface PageCaller {
+  readonly isEnforced: boolean;
+  /** The user name, or an empty string for an anonymous caller. */
+  readonly user: string;
+  readonly rights: readonly ManagementPermission[];
+  /** Explains why this caller's permissions are restricted. It is empty if there is nothing to explain. */
+  readonly why: string;
 }

@@ -18,7 +18,7 @@ import type { HandlerContext, UnaryCall } from '../rpc.ts';
 import { AGES_VALID_MS, SharedResponses, withOwnFields } from '../shared-responses.ts';
 import type { Status } from '../../../gen/funk/v1/Status.ts';
 import type { NodeView } from '../../../model/node/node-view.ts';
-import { compilePattern, PATTERN_LENGTH_MAX } from '../../../base/pattern.ts';
+import { compilePattern, PATTERN_LENGTH_MAX, TAG_FILTERS_MAX } from '../../../base/pattern.ts';
 import type { Member } from '../../../gen/funk/v1/Member.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
 
@@ -114,12 +114,6 @@ function endpointList(
 }
 
 type Test = (text: string) => boolean;
-
-/**
- * The maximum number of tag filters. It is limited because each expression is compiled and matched against every
- * member, which blocks the event loop.
- */
-const TAG_FILTERS_MAX = 64;
 
 /**
  * Filters members by regular expressions for name, status and tags. As in Serf, an expression must match the whole

@@ -37,7 +37,12 @@ type Handler<Response> = UnaryHandler<TasksRequest__Output, Response>;
 
 export const listTaskSets: Handler<TaskSetsResponse> = async (context, call) => {
   const declared = findDeclarations(context.handle.view());
-  const read = rangeOf(context.handle);
+  const range = rangeOf(context.handle);
+  // Only the call's deadline limits the number of sets.
+  const read: typeof range = (query) => {
+    call.signal.throwIfAborted();
+    return range(query);
+  };
   const readers: SetReader[] = [];
   let hiddenSets = 0;
   for (const set of [...new Set([...declared.keys(), ...(await findSetsInStore(read))])].sort()) {
@@ -51,6 +56,7 @@ export const listTaskSets: Handler<TaskSetsResponse> = async (context, call) => 
   const results = await readProcesses(context, call, setsByNode, { kind: 'count', query: {} });
   const sets = [];
   for (const reader of readers) {
+    call.signal.throwIfAborted();
     const pages = reader.nodes.flatMap((node) => {
       const result = results.get(node);
       return reader.accept(

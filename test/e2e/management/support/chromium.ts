@@ -16,6 +16,7 @@ export interface Locator {
   first(): Locator;
   boundingBox(): Promise<{ readonly width: number; readonly height: number } | null>;
   focus(): Promise<void>;
+  inputValue(): Promise<string>;
   textContent(): Promise<string | null>;
   waitFor(options?: { readonly state?: 'detached'; readonly timeout?: number }): Promise<void>;
 }
@@ -33,6 +34,7 @@ export interface Page {
   locator(selector: string): Locator;
   on(event: 'pageerror', listener: (error: Error) => void): void;
   on(event: 'dialog', listener: (dialog: { message(): string; dismiss(): Promise<void> }) => void): void;
+  on(event: 'request', listener: (request: { url(): string }) => void): void;
   waitForURL(url: string): Promise<void>;
 }
 
