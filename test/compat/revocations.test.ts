@@ -93,7 +93,9 @@ for (const hasOwnCa of [false, true])
     await admin.removeNode('in-snapshot');
     await using kv = connectKv(leader.management, { credentials });
     // The node writes a snapshot after 32 to 48 MiB of entries.
-    for (let count = 0; count < 51; count++) await kv.put('filler', 'x'.repeat(1_000_000), { timeoutMs: TIMEOUT_MS });
+    // Unlike `put`, a transaction does not return the previous value, which would be too large for a retry to get.
+    const filler = { kind: 'put', key: 'filler', value: 'x'.repeat(1_000_000) } as const;
+    for (let count = 0; count < 51; count++) await kv.txn([], [filler], [], { timeoutMs: TIMEOUT_MS });
     await until(() => readdirSync(join(folder, 'leader', 'snap')).some((name) => name.endsWith('.snap')));
     await admin.removeNode('in-log');
     await until('the release rejects both', async () => (await served()).join() === 'kept');
