@@ -97,6 +97,22 @@ for (const isAttached of [false, true])
         assert.deepEqual([host.counters.jobs.size, (await readyPage(host)).status], [0, 200]);
       }));
 
+    it('O-40: releases all shards only once at the end of a resize, although the owners finish one by one', () => {
+      let calls = 0;
+      let isSlow = false;
+      const hookMs = (hook: string): number => (hook === 'release' && isSlow ? 4_000 + 1_000 * (calls++ % 5) : 0);
+      return run({ isAttached, hookMs, preparesForResize: false }, async (site) => {
+        const { handle } = site.leader;
+        await handle.configureShards({ resize: { kind: 'begin', to: 60 } });
+        await site.settle();
+        isSlow = true;
+        const nodeWeights = new Map([['n4' as NodeId, 3]]);
+        await handle.configureShards({ resize: { kind: 'done' }, nodeWeights });
+        await site.world.until(() => (site.map.shardCount === 60 ? undefined : 'the resize has not ended'));
+        assert.equal(calls, 5);
+      });
+    });
+
     it('PL-6: hands over all state despite a move cap, and a neighbor that stops too', () =>
       run({ isAttached, node: { shards: 500, releaseTimeout: 3_000 }, hookMs: () => 100 }, async (site, hosts) => {
         await site.leader.handle.configureShards({ moveCap: 1 });

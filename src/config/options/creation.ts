@@ -271,7 +271,7 @@ export function creationProblems(
     problems.push(`${placeOf('useStandaloneEtcd')}: requires the etcd URLs: set ${placeOf('etcdEndpoints')}`);
   if ((values.minVoters ?? 0) > values.voters)
     problems.push(
-      `${placeOf('minVoters')}: ${values.minVoters} is more than ${placeOf('voters')}, which is ${values.voters}`,
+      `${placeOf('minVoters')}: ${values.minVoters} is more than ${placeOf('voters')}, which is ${values.voters}; raise that too`,
     );
   for (const key of ['bootstrap', 'bootstrapExpect'] as const) {
     if (!values[key]) continue;

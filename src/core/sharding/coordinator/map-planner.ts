@@ -18,7 +18,7 @@ import { type Goal, isSameColumn, type Plan, type PlanRequest, planInSlices } fr
 import type { Sliced } from '../placement/slices.ts';
 import type { NodeTraits } from '../placement/targets.ts';
 import { declaredSets, nextTaskTable, withoutShares } from '../placement/task-binding.ts';
-import { type Numbering, numberingAfter } from '../resizing.ts';
+import { type Numbering, numberingAfter, restartsAllShards } from '../resizing.ts';
 import type { OwnerPair } from '../rules.ts';
 import { changedSettings, type SettingsProblem } from '../settings-change.ts';
 import type { OwnerReports } from './owner-reports.ts';
@@ -84,8 +84,10 @@ export class MapPlanner {
     const releasing = new Set<number>();
     for (const [i, owner] of (active?.owners ?? []).entries())
       if (statuses[i] !== 'gone' && this.#deps.reports.isReleasing(owner)) releasing.add(i);
-    const isRest = order.isRestDue && pending === undefined && !statuses.includes('gone');
-    if (active !== undefined && releasing.size > 0 && !isRest) {
+    // A map in between would resume the shards of the owners that have finished, only to take them again (O-40).
+    const isWhole =
+      pending === undefined ? order.isRestDue : active !== undefined && restartsAllShards(active, pending);
+    if (active !== undefined && releasing.size > 0 && (!isWhole || statuses.includes('gone'))) {
       const map = yield* this.#plan(order, releasing);
       if (map !== undefined && map !== pending && !isSameMap(map, active)) return { map, isPartial: true };
     }
