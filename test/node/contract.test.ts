@@ -97,6 +97,18 @@ for (const isAttached of [false, true])
         assert.deepEqual([host.counters.jobs.size, (await readyPage(host)).status], [0, 200]);
       }));
 
+    it('stays ready without shards while it loads those of the new set of a resize', () => {
+      const hookMs = (hook: string): number => (hook === 'acquire' ? 4_000 : 0);
+      return run({ isAttached, hookMs, node: { shards: 2 } }, async (site, hosts) => {
+        await site.leader.handle.configureShards({ resize: { kind: 'begin', to: 60 } });
+        await site.world.clock.sleep(2_500);
+        for (const host of hosts) {
+          assert.equal(host.handle.stats().sharding.shardsLoading, 12);
+          assert.equal((await readyPage(host)).status, 200);
+        }
+      });
+    });
+
     it('O-40: releases all shards only once at the end of a resize, although the owners finish one by one', () => {
       let calls = 0;
       let isSlow = false;

@@ -274,7 +274,7 @@ export class Console {
     const { headers, method } = request;
     const isAllowed = path === CALL_PATH ? method === 'POST' : method === 'GET' || method === 'HEAD';
     if (!isAllowed) return NOT_ALLOWED;
-    if (DATA_PATHS.includes(path)) {
+    if (DATA_PATHS.includes(path) || path === LOGIN_PATH) {
       // Over TLS, a node can only be reached under the names in its certificate.
       const foreign =
         request.socket instanceof TLSSocket ? undefined : foreignHost(headers.host, this.#options.ownNames);

@@ -17,8 +17,9 @@ import { isObject } from '../../base/arguments.ts';
 
 /** The longest key fits in base64. */
 const REQUEST_BYTES_MAX: number = 2 * 1024 * 1024 + 1024;
-/** The maximum number of values in a request, as on the management port. */
-const REQUEST_VALUES_MAX = 10_000;
+/** The time to parse a request depends on its values. A task's config can consist entirely of their delimiters. */
+const REQUEST_DELIMITERS_MAX = 70_000;
+const [LIST_START, OBJECT_START, COMMA] = Buffer.from('[{,');
 /** The maximum nesting depth of a request. No valid management message is nested this deeply. */
 const REQUEST_DEPTH_MAX = 16;
 const ALL_PERMISSIONS: readonly ManagementPermission[] = ['read', 'operate', 'admin'];
@@ -150,10 +151,14 @@ interface Call {
 async function readCall(request: IncomingMessage): Promise<Call | string> {
   const parts: Buffer[] = [];
   let length = 0;
+  let delimiters = 0;
   try {
     for await (const part of request as AsyncIterable<Buffer>) {
       length += part.length;
       if (length > REQUEST_BYTES_MAX) return `a request must not exceed ${REQUEST_BYTES_MAX} bytes`;
+      for (let at = 0; at < part.length; at++)
+        if (part[at] === LIST_START || part[at] === OBJECT_START || part[at] === COMMA) delimiters += 1;
+      if (delimiters > REQUEST_DELIMITERS_MAX) return `a request may contain at most ${REQUEST_DELIMITERS_MAX} values`;
       parts.push(part);
     }
   } catch {
@@ -165,7 +170,7 @@ async function readCall(request: IncomingMessage): Promise<Call | string> {
     const { method, node, request: fields } = call;
     const isNodeValid = node === undefined || typeof node === 'string';
     if (typeof method === 'string' && isObject(fields) && isNodeValid)
-      return findFault(fields, REQUEST_DEPTH_MAX, { values: 0 }) ?? { method, request: fields, node };
+      return findFault(fields, REQUEST_DEPTH_MAX) ?? { method, request: fields, node };
   } catch {
     // Malformed JSON gets the same response as JSON of the wrong shape.
   }
@@ -173,14 +178,13 @@ async function readCall(request: IncomingMessage): Promise<Call | string> {
 }
 
 /** Returns an error message if the request cannot be encoded safely, and undefined otherwise. */
-function findFault(value: unknown, depthLeft: number, seen: { values: number }): string | undefined {
-  if (++seen.values > REQUEST_VALUES_MAX) return `a request may contain at most ${REQUEST_VALUES_MAX} values`;
+function findFault(value: unknown, depthLeft: number): string | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   if (depthLeft === 0) return `a request may be nested at most ${REQUEST_DEPTH_MAX} levels deep`;
   // For a bytes field, protobufjs accepts any object with a `length` and allocates that many bytes.
   if (!Array.isArray(value) && 'length' in value) return 'a request must not have a field named "length"';
   for (const part of Object.values(value)) {
-    const fault = findFault(part, depthLeft - 1, seen);
+    const fault = findFault(part, depthLeft - 1);
     if (fault !== undefined) return fault;
   }
   return undefined;

@@ -169,9 +169,13 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
  * Explains why the application serves none of its shards. A failover or the end of a resize makes all nodes load shards
  * at once, which must not take them all out of service.
  */
-function loadingAdvice(handle: NodeHandle, { shardMap, shardSettings }: NodeView): string | undefined {
+function loadingAdvice(handle: NodeHandle, { id, shardMap, shardSettings }: NodeView): string | undefined {
   const { shardsOwned, shardsLoading, shardsFailing } = handle.stats().sharding;
   if (shardsOwned > 0 || shardsLoading === 0) return undefined;
+  // The shards that are loading may all belong to the new set of a resize.
+  const own = shardMap?.owners.findIndex(({ node }) => node === id) ?? -1;
+  if (shardMap?.nextShardCount !== undefined && !shardMap.ownerOf.subarray(0, shardMap.shardCount).includes(own))
+    return undefined;
   if (shardsFailing > 0) return 'the application has failed to load its shards: see its log';
   const wasResized = (shardSettings?.shardCount ?? 0) > 0;
   const areAllLoading = wasResized && shardMap?.epochs.every((epoch) => epoch === shardMap.committedAt);

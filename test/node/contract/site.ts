@@ -126,7 +126,8 @@ export class Site {
     for (const [i, host] of hosts.entries()) {
       if (this.shardsOf(host).length === 0) continue;
       const { status, body } = await readyPage(host);
-      assert.equal(status, idle[i] === 0 ? 200 : 503, `/readyz with ${idle[i]} unserved shards: ${body}`);
+      const isReady = this.shardsOf(host).every((shard) => shard.isNext || host.owns(shard) !== undefined);
+      assert.equal(status, isReady ? 200 : 503, `/readyz with ${idle[i]} unserved shards: ${body}`);
       if (host.isFailing) assert.equal(await gauge(host, 'sharding_shards_loading'), idle[i], 'shards_loading');
     }
     assert.equal(await gauge(leader, 'health_shards_unserved'), unserved, 'shards_unserved');

@@ -115,7 +115,7 @@ describe('the console on the HTTP port', () => {
         .status;
     assert.equal(await post('funk.v1.Kv/Range', { key: { length: 2e9 } }), 400);
     assert.equal(await post('funk.v1.Kv/Range', { key: JSON.parse(`${'['.repeat(100)}${']'.repeat(100)}`) }), 400);
-    assert.equal(await post('funk.v1.Kv/Range', { key: Array(10_000).fill({}) }), 400);
+    assert.equal(await post('funk.v1.Kv/Range', { key: Array(35_001).fill({}) }), 400);
     assert.equal(await post('constructor', { key: 'x'.repeat(2 * 1024 * 1024) }), 404);
   });
 

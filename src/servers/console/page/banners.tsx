@@ -39,7 +39,7 @@ export function Freshness({ outage }: { readonly outage: Finding | undefined }):
       <i aria-hidden="true" /> <b>{label}</b> {state === 'old' ? 'from' : 'as seen by'}{' '}
       <NodeLink id={clusterState.node.id} label={labels.of(clusterState.node.id)} />
       {caller !== undefined && caller.user !== '' && ` · logged in as ${caller.user}`}
-      {caller?.isEnforced === true && caller.user === '' && (
+      {caller?.isEnforced === true && caller.user === '' && !caller.rights.includes('operate') && (
         <>
           {' · '}
           <a href="console/login">Log in</a>
