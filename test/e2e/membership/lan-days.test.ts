@@ -14,7 +14,8 @@ const CONSOLE = fileURLToPath(new URL('../programs/console-findings.js', import.
 const THREE_VOTERS = /1 of 3 voters can fail/;
 const START_PC3 = /[Ss]tart \w+ on pc3 \(10\.91\.0\.3:7946\) with its data/;
 /** The warnings that say what to do. The simulator checks that no lease is lost unless the machine is busy. */
-const ACTIONABLE = /--secure|set --min-voters|next time, start|CPU load|overloaded|disk is slow|timing|losing contact/;
+const ACTIONABLE =
+  /set FUNKNODE_SECRET|set --min-voters|next time, start|CPU load|overloaded|disk is slow|timing|losing contact/;
 
 function dataDirOf(node: SpawnedProcess): string {
   return /^ {2}data +(.+)$/m.exec(node.output)?.[1] ?? '';

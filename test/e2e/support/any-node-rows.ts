@@ -45,6 +45,12 @@ export const ARGUMENTS: Readonly<Record<string, string>> = {
   'queues failed': 'shop mail',
   'queues retry': 'shop mail --all',
   'queues remove': 'shop mail --all',
+  'tasks show': 'absent key',
+  'tasks restart': 'absent key',
+  'tasks pause': 'absent',
+  'tasks resume': 'absent',
+  'tasks put': 'later key 1',
+  'tasks rm': 'later absent',
   'shards show': '1',
   'shards set': '--move-cap 77',
   'shards unset': '--exclude n1',
@@ -95,7 +101,7 @@ export const SKIPPED: Readonly<Record<string, string>> = {
 export const VARYING: ReadonlySet<string> = new Set([
   ...['Owns', 'ReadEvents', 'ReadAudit', 'OpenSession', 'StepDown', 'Backup', 'ConfirmShardMap'],
   ...['events', 'audit', 'step-down', 'backup', 'certificate', 'token create', 'token rotate', 'query', 'reachability'],
-  ...['check', 'top'],
+  ...['check', 'top', 'tasks put'],
 ]);
 
 /** The fields of a status that describe the called node. */
