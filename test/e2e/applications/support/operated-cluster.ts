@@ -8,6 +8,8 @@ import { PACKAGE, ShopProcesses } from '../../support/shop-processes.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../programs/operated-tasks.js', import.meta.url));
 const WAIT_MS = 120_000;
+/** The time that a busy machine may take to create one stored task. */
+const CREATE_MS = 3;
 
 export class OperatedCluster extends ShopProcesses {
   /** The first node must be `n1`. Resolves with the node's management address and the URL of its console. */
@@ -21,7 +23,11 @@ export class OperatedCluster extends ShopProcesses {
     const child = new SpawnedProcess(process.execPath, args, { name: id, env: this.env('root') });
     this.processes.push(child);
     const find = (): RegExpExecArray | undefined => /^ready (\S+) (\S*)\n/m.exec(child.out) ?? undefined;
-    const [, management = '', http] = await child.waitUntil('the start', find, WAIT_MS);
+    const [, management = '', http] = await child.waitUntil(
+      'the start',
+      find,
+      WAIT_MS + CREATE_MS * (sets.checks ?? 0),
+    );
     return { management, url: `http://${http}` };
   }
 
