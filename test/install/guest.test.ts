@@ -36,9 +36,11 @@ describe("the package in an application's process", { skip: skipWithoutNamespace
   }
 
   for (const how of ['secured', 'caller'])
-    it(`changes nothing but what entities need (${how})`, () => {
+    it(`changes nothing but what the handover at exit and entities need (${how})`, () => {
       const forEntities = ['globalThis.Symbol(funknode.entities.runs)', 'on exit', 'on uncaughtExceptionMonitor'];
-      assert.equal(run(`guest.js compare ${how}`).stdout, `[]\n${JSON.stringify(forEntities)}\nstopped\n`);
+      const forNode = how === 'caller' ? [] : ['on exit', 'on newListener'];
+      const changes = [forNode, [...forNode, ...forEntities].sort()].map((list) => JSON.stringify(list));
+      assert.equal(run(`guest.js compare ${how}`).stdout, `${changes.join('\n')}\nstopped\n`);
     });
 
   for (const security of ['plain', 'secured'])
@@ -48,7 +50,9 @@ describe("the package in an application's process", { skip: skipWithoutNamespace
       const request = spans.find(({ kind, name }) => kind === SPAN_KIND_SERVER && name === 'GET') ?? assert.fail();
       const isLate = ({ name, traceId, endTimeUnixNano }: Span): boolean =>
         name !== 'GET' && traceId === request.traceId && BigInt(endTimeUnixNano) > BigInt(request.endTimeUnixNano);
-      for (const call of [/LeaseKeepAlive/, /Watch\/Watch/]) assert.match(namesOf(() => true).join(), call);
+      // Only the plain program also has remote recipes. Embedded ones make no gRPC calls.
+      const calls = security === 'plain' ? [/LeaseKeepAlive/, /Watch\/Watch/] : [];
+      for (const call of calls) assert.match(namesOf(() => true).join(), call);
       assert.deepEqual(
         namesOf(({ status }) => status.code === STATUS_ERROR),
         [],

@@ -51,19 +51,26 @@ const node = new FunkNode({
   ...(detail === 'caller' && { thread: 'caller' }),
 });
 
-/** Leaves background work running, and returns a function that ends it. */
-async function useLibrary(): Promise<() => Promise<unknown>> {
-  const shared = coordination(node, { namespace: 'shop', ttlMs: 6_000 });
+async function useRecipes(source: Parameters<typeof coordination>[0], namespace: string): Promise<() => unknown> {
+  const shared = coordination(source, { namespace, ttlMs: 6_000 });
   shared.schedule('tick', '* * * * * *', () => undefined);
   shared.queue('jobs').work(() => undefined);
   await shared.lock('invoice');
   using _mirror = await shared.sync('settings/');
   await shared.queue('jobs').put('hello');
-  if (isSecured) return () => shared.close();
-  const address = `127.0.0.1:${node.view().endpoints.get('ep.clusterfunk.management')?.port}`;
+  return () => shared.close();
+}
+
+/** Leaves background work running, and returns a function that ends it. */
+async function useLibrary(): Promise<() => unknown> {
+  const closeEmbedded = await useRecipes(node, 'shop');
+  if (isSecured) return closeEmbedded;
+  const addressOf = (name: string): string => `127.0.0.1:${node.view().endpoints.get(name)?.port}`;
+  const closeRemote = await useRecipes(addressOf('ep.client'), 'remote');
+  const address = addressOf('ep.clusterfunk.management');
   const [kv, reader] = [connectKv(address), openClusterReader(address)];
   await Promise.all([kv.put('color', 'green'), reader.ready()]);
-  return () => Promise.all([kv.close(), reader.close()]);
+  return () => Promise.all([kv.close(), reader.close(), closeRemote()]);
 }
 
 async function serveOneRequest(): Promise<void> {
