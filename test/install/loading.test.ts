@@ -98,7 +98,8 @@ describe('the shipped code', () => {
   it('has stack traces that point to readable source', async () => {
     const script = "new (require('funknode').FunkNode)({ shards: -1 })";
     const output = await run(project, [process.execPath, '-e', script]).catch(String);
-    const [, file = '', line] = /at resolveNodeConfig \((.*):(\d+):\d+\)\n +at new FunkNode /.exec(output) ?? [];
+    const [, file = '', line] =
+      /at resolveNodeConfig \((.*):(\d+):\d+\)\n(?:.*\n)? +at new FunkNode /.exec(output) ?? [];
     assert.ok(file.includes('node_modules'), output);
     const lines = readFileSync(file, 'utf8').split('\n').slice(0, Number(line));
     const statement = lines.at(-1)?.trim() ?? '';
