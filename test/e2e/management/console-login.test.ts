@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { skipWithout } from '../../peers/peer.ts';
+import { programPath, skipWithout } from '../../peers/peer.ts';
 import { freshClusterName, Scratch } from '../support/node-process.ts';
 import { openPage, startChromium } from './support/chromium.ts';
 
@@ -16,7 +16,7 @@ it('does not repeat a refused request, and shows the keys after a login', { skip
   await node.waitForState('Operational');
   const endpoint = await node.endpoint('ep.client');
   for (const command of ['put shop open', 'user add root:secret', 'user grant-role root root', 'auth enable'])
-    execFileSync('etcdctl', ['--endpoints', endpoint, ...command.split(' ')], { stdio: 'pipe' });
+    execFileSync(programPath('etcdctl') as string, ['--endpoints', endpoint, ...command.split(' ')], { stdio: 'pipe' });
   const browser = await startChromium();
   t.after(() => browser.close());
   const url = `http://${await node.endpoint('ep.http')}`;
