@@ -245,7 +245,7 @@ export const BREAKS: readonly Break[] = [
     mistake: 'all moves wait for a slow release',
     change: {
       file: 'src/core/sharding/coordinator/map-planner.js',
-      rule: 'releasing.size > 0 && !isRest',
+      rule: 'active !== undefined && releasing.size > 0',
       broken: 'false',
     },
     tests: ['core/sharding/slow-release'],
