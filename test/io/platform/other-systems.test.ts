@@ -169,8 +169,9 @@ describe('process handling on Windows', () => {
     const kill = mock.fn();
     const spawned = replace(childProcess, 'spawn', () => ({ pid: 42, exitCode: null, signalCode: null, kill }));
     const executed = replace(childProcess, 'execFile', (...args: (() => void)[]) => args.at(-1)?.());
-    killShell(spawnShell('check.cmd', { stdio: 'ignore' }));
-    assert.deepEqual(spawned, [['check.cmd', { stdio: 'ignore', shell: true, windowsHide: true }]]);
+    killShell(spawnShell('check.cmd', { stdio: 'ignore', env: { Funknode_Secret: 'hidden', A: '1' } }));
+    const options = { stdio: 'ignore', env: { A: '1' }, shell: true, windowsHide: true };
+    assert.equal(JSON.stringify(spawned), JSON.stringify([['check.cmd', options]]));
     assert.match(String(executed[0]?.slice(0, 2)), /taskkill\.exe,\/pid,42,\/t,\/f$/);
     assert.equal(kill.mock.callCount(), 1);
   });
