@@ -63,6 +63,7 @@ const PUBLIC = [
   'src/routing.ts',
   'src/tasks.ts',
   'src/testing.ts',
+  'src/api/queue-counts.ts',
   'src/base/backoff.ts',
   'src/base/timer-limit.ts',
   'src/model/',

@@ -1,18 +1,17 @@
 /** Finds the queues and schedules in the store and summarizes them, for a node's health, its metrics and its console. */
 import { compareBytes, concatBytes, utf8 } from '../base/bytes.ts';
 import type { KeyValue, StoreQuery } from '../model/kv/kv.ts';
-import { prefixRange } from '../model/kv/prefix-range.ts';
+import { keyAfter, prefixRange } from '../model/kv/prefix-range.ts';
 import {
   type JobName,
   type JobSummaries,
   NEVER,
   parseJobKey,
-  queueCountQueries,
   type QueueSummary,
   recipePrefix,
   type ScheduleSummary,
-  toQueueCounts,
 } from '../model/workloads/recipe-keys.ts';
+import { countQueue, type RangeFound } from './queue-counts.ts';
 
 const PAGE_KEYS = 250;
 /** After this many keys, the search skips directories that are full of other keys. */
@@ -28,7 +27,7 @@ const RECENT_LOGS = 64;
 const SLASH = 0x2f;
 const DOT = 0x2e;
 
-export type ReadRange = (query: StoreQuery) => Promise<{ readonly kvs: readonly KeyValue[]; readonly count: number }>;
+export type ReadRange = (query: StoreQuery) => Promise<RangeFound>;
 
 export interface FoundJob extends JobName {
   readonly kind: string;
@@ -146,10 +145,6 @@ function directoryOf({ namespace, kind }: FoundJob): string {
   return `${namespace}/.${kind}/`;
 }
 
-export function keyAfter(key: Uint8Array): Uint8Array {
-  return concatBytes([key, Uint8Array.of(0)]);
-}
-
 export function parseJob({ key }: KeyValue): FoundJob | undefined {
   const job = key.includes(DOT) ? parseJobKey(toText(key)) : undefined;
   return job && { ...job, failedPrefix: recipePrefix(job.namespace, 'schedule-failed', job.name) };
@@ -175,12 +170,10 @@ export async function summarizeQueue(
   now: number,
   withErrors: boolean,
 ): Promise<QueueSummary> {
-  const results = await Promise.all(queueCountQueries(prefix, now).map(read));
   return {
     namespace,
     name,
-    counts: toQueueCounts(results),
-    claimRevision: results.flatMap(({ kvs }) => kvs).reduce((newest, kv) => Math.max(newest, kv.modRevision), 0),
+    ...(await countQueue((queries) => Promise.all(queries.map(read)), prefix, now)),
     lastError: withErrors ? await readLastError(read, [`${prefix}attempts/`, `${prefix}errors/`]) : '',
   };
 }

@@ -1,8 +1,9 @@
 /** Finds the cluster's task sets in the members' tags and in the store, for operators and for a node's health. */
 import { TAG_CLUSTER_ID, TAG_ROLE, TAG_TASKS } from '../model/gossip/tags.ts';
+import { keyAfter } from '../model/kv/prefix-range.ts';
 import type { NodeView } from '../model/node/node-view.ts';
 import { parseTaskSets, TASK_SET_NAME, type TaskSetInfo } from '../model/workloads/task-sets.ts';
-import { keyAfter, type ReadRange, toText, under } from './recipe-survey.ts';
+import { type ReadRange, toText, under } from './recipe-survey.ts';
 import { taskPrefix } from './task-store.ts';
 
 const ROOT: string = taskPrefix('').slice(0, -1);

@@ -2875,6 +2875,13 @@ export const DEFINITIONS: object = {
        }
       },
       "TasksResponse": {
+       "oneofs": {
+        "_count": {
+         "oneof": [
+          "count"
+         ]
+        }
+       },
        "fields": {
         "tasks": {
          "rule": "repeated",
@@ -2889,6 +2896,13 @@ export const DEFINITIONS: object = {
          "rule": "repeated",
          "type": "MissingProcess",
          "id": 3
+        },
+        "count": {
+         "type": "uint32",
+         "id": 4,
+         "options": {
+          "proto3_optional": true
+         }
         }
        }
       },

@@ -22,6 +22,10 @@ export interface OrderedWrite extends Omit<Write, 'pipeline'> {
   readonly onSent?: () => void;
 }
 
+export function isOverLimit(error: unknown): error is StoreRefusedError {
+  return error instanceof StoreRefusedError && OVER_LIMIT.test(error.message);
+}
+
 /** Returns true if writes to the key have been arriving faster than the store applies them. */
 export function isOverloaded({ order }: Context, key: string, lagMsMax: number = BACKLOG_MS): boolean {
   const { writers, lagMs } = order.backlogOf(key);
@@ -74,8 +78,7 @@ export async function writeInTurn(context: Context, turn: Turn<LaneWrite>, write
     } catch (error) {
       turn.failed();
       // The additional comparisons may have pushed the request over one of the store's limits.
-      if (error instanceof StoreRefusedError && OVER_LIMIT.test(error.message))
-        return await writeAlone(context, turn, write);
+      if (isOverLimit(error)) return await writeAlone(context, turn, write);
       // The earlier writes may free some space.
       if (after.length > 0 && isNoSpace(error)) continue;
       // If the lease expired before the write, nothing has changed.

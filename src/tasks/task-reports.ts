@@ -1,6 +1,13 @@
 /** Describes a set's tasks in this process: for operators, for the metrics, and for its health flags. */
 import type { ShardMap } from '../model/shards/shard-map.ts';
-import type { TaskPage, TaskRequest, TaskRow, TaskStatus, TaskTotals } from '../model/workloads/task-requests.ts';
+import type {
+  TaskPage,
+  TaskRequest,
+  TaskRow,
+  TaskSelection,
+  TaskStatus,
+  TaskTotals,
+} from '../model/workloads/task-requests.ts';
 import type { TaskCounts } from '../model/workloads/task-sets.ts';
 import type { SetSample } from './set-health.ts';
 import type { StoredRecords } from './stored-records.ts';
@@ -46,7 +53,7 @@ export function countProblems({ runner, now }: SetSnapshot): Pick<TaskCounts, 'f
 export function respond(request: TaskRequest, snapshot: SetSnapshot): TaskPage {
   const { runner } = snapshot;
   const { keys } = runner;
-  if (request.kind === 'count') return { rows: [], more: false, totals: countTasks(snapshot) };
+  if (request.kind === 'count') return { rows: [], more: false, totals: countTasks(snapshot, request) };
   if (request.kind === 'list') {
     const { after, limit, onlyFailing = false, search = '' } = request;
     const matches = (key: Key): boolean => (!onlyFailing || isFailing(key, snapshot)) && String(key).includes(search);
@@ -59,10 +66,12 @@ export function respond(request: TaskRequest, snapshot: SetSnapshot): TaskPage {
   return { rows, more: false };
 }
 
-function countTasks(snapshot: SetSnapshot): TaskTotals {
+function countTasks(snapshot: SetSnapshot, { search = '' }: TaskSelection): TaskTotals {
   const { keys, runs, histories } = snapshot.runner;
-  const totals = { tasks: keys.size, running: 0, failing: 0, paused: 0, digest: keys.digest };
+  const totals = { tasks: 0, running: 0, failing: 0, paused: 0, digest: keys.digest };
   for (const key of keys.all()) {
+    if (search !== '' && !String(key).includes(search)) continue;
+    totals.tasks += 1;
     if (snapshot.records.isPaused(key)) totals.paused += 1;
     else if (isFailing(key, snapshot)) totals.failing += 1;
     else if (runs.has(key) || histories.has(key)) totals.running += 1;

@@ -2,8 +2,10 @@
  * `funkctl queues`: lists the recipes' queues, and lists, retries and removes their dead letters. It uses only the
  * key-value API, so it needs the permissions of `funkctl kv`.
  */
+import { countQueue, type RangeFound } from '../../../src/api/queue-counts.ts';
 import type { KeyValue, KvBytes, KvClient, KvCompareInput, KvOperationInput } from '../../../src/client.ts';
-import { prefixRange } from '../../../src/model/kv/prefix-range.ts';
+import type { StoreQuery } from '../../../src/model/kv/kv.ts';
+import { keyAfter, prefixRange } from '../../../src/model/kv/prefix-range.ts';
 import {
   ASIDE_MARK,
   asideName,
@@ -13,9 +15,7 @@ import {
   type JobName,
   parseJobKey,
   type QueueCounts,
-  queueCountQueries,
   recipePrefix,
-  toQueueCounts,
 } from '../../../src/model/workloads/recipe-keys.ts';
 import { shellWord } from '../../../src/model/text/printed-text.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
@@ -239,16 +239,17 @@ async function* scanKeys(
     const skipped = skippedAfter(last.keyText);
     // A key that is not valid UTF-8 differs from its text, so it cannot be skipped by a prefix of that.
     const maySkip = skipped !== undefined && Buffer.from(last.keyText).equals(last.key);
-    key = maySkip ? endOf(skipped) : Buffer.concat([last.key, Uint8Array.of(0)]);
+    key = maySkip ? endOf(skipped) : keyAfter(last.key);
     if (prefix !== '' && Buffer.compare(key, all.rangeEnd) >= 0) return;
   }
 }
 
 async function countItems({ kv, call }: StoreCalls, queue: JobName): Promise<QueueCounts> {
-  const queries = queueCountQueries(prefixOf(queue), Date.now());
-  const ranges = queries.map(({ key, rangeEnd, countOnly }) => ({ kind: 'range', key, rangeEnd, countOnly }) as const);
-  const { results } = await kv.txn([], ranges, [], call);
-  return toQueueCounts(results as readonly { readonly count: number; readonly kvs: readonly KeyValue[] }[]);
+  const readAll = async (queries: readonly StoreQuery[]): Promise<readonly RangeFound[]> => {
+    const ranges = queries.map((query) => ({ kind: 'range', ...query }) as const);
+    return (await kv.txn([], ranges, [], call)).results as readonly RangeFound[];
+  };
+  return (await countQueue(readAll, prefixOf(queue), Date.now())).counts;
 }
 
 /** An empty result may be due to a mistyped name. */

@@ -30,7 +30,7 @@ import type { KeyQueryHandler } from './key-query-handler.ts';
 import { LamportClock } from './lamport-clock.ts';
 import type { MemberRecord, MemberRecords } from './member-records.ts';
 import { RecentRing, type RememberResult } from './recent-ring.ts';
-import { compilePattern, TAG_FILTERS_MAX } from '../../base/pattern.ts';
+import { compilePattern } from '../../base/pattern.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** Sends one Serf message to one node, as a datagram. */
@@ -262,8 +262,6 @@ export class QueryHandler {
 
 /** Returns true if all filters match. A filter that cannot be decoded matches no node (serf-wire.md 13.6). */
 export function matchesFilters(filters: readonly Uint8Array[], self: Pick<MemberRecord, 'name' | 'tags'>): boolean {
-  // Besides its tag filters, a query has one for node names.
-  if (filters.length > TAG_FILTERS_MAX + 1) return false;
   return filters.every((bytes) => {
     const filter = decodeFilter(bytes);
     switch (filter.kind) {

@@ -1,4 +1,5 @@
-/** The key range that matches a prefix, in etcd's notation. */
+/** The key range that matches a prefix, in etcd's notation, and the key at which a listing continues. */
+import { concatBytes } from '../../base/bytes.ts';
 import type { KeyRange } from './kv.ts';
 
 /** Returns the range of all keys that start with `prefix`. The result does not share memory with `prefix`. */
@@ -11,4 +12,9 @@ export function prefixRange(prefix: Uint8Array): KeyRange {
   const rangeEnd = key.slice(0, at + 1);
   rangeEnd[at] = (prefix[at] as number) + 1;
   return { key, rangeEnd };
+}
+
+/** Returns the lowest key that is above the given one. */
+export function keyAfter(key: Uint8Array): Uint8Array {
+  return concatBytes([key, Uint8Array.of(0)]);
 }

@@ -1,7 +1,6 @@
 /** The parts of the recipes' stored data that a node also reads, for its metrics and its console, as does `funkctl`. */
-import { compareBytes, utf8 } from '../../base/bytes.ts';
-import type { KeyValue, Revision, StoreQuery } from '../kv/kv.ts';
-import { prefixRange } from '../kv/prefix-range.ts';
+import { utf8 } from '../../base/bytes.ts';
+import type { Revision } from '../kv/kv.ts';
 
 /** The value of a queue item's key in `taken/` while the item waits for its next attempt. */
 export const BACK_OFF = 'back-off';
@@ -56,39 +55,6 @@ export function asideName({ id, failedAt }: DeadLetterIdentity): string {
 export function identifyDeadLetter(name: string, modRevision: Revision): DeadLetterIdentity {
   const [, id = name, failedAt = modRevision] = ASIDE_NAME.exec(name) ?? [];
   return { id, failedAt: Number(failedAt) };
-}
-
-/** Returns the queries whose results {@link toQueueCounts} needs, for the queue with the given key prefix. */
-export function queueCountQueries(prefix: string, now: number): StoreQuery[] {
-  const under = (directory: string, countOnly = true): StoreQuery => ({
-    ...prefixRange(utf8(`${prefix}${directory}/`)),
-    limit: 0,
-    keysOnly: false,
-    countOnly,
-  });
-  const future = utf8(`${prefix}timers/${formatDue(Math.floor(now) + 1)}`);
-  const timers = under('timers');
-  return [
-    under('items'),
-    under('taken', false),
-    { ...timers, rangeEnd: future },
-    { ...timers, key: future },
-    under('failed'),
-  ];
-}
-
-export function toQueueCounts(
-  results: readonly { readonly count: number; readonly kvs: readonly KeyValue[] }[],
-): QueueCounts {
-  const [items = 0, taken = 0, due = 0, future = 0, failed = 0] = results.map(({ count }) => count);
-  const marker = utf8(BACK_OFF);
-  const backingOff = results[1]?.kvs.filter(({ value }) => compareBytes(value, marker) === 0).length ?? 0;
-  return {
-    waiting: Math.max(0, items - taken) + due,
-    active: taken - backingOff,
-    delayed: future + backingOff,
-    failed,
-  };
 }
 
 /** The value of a schedule's `next` key once it has no more scheduled times. */

@@ -14,7 +14,7 @@ export interface TaskSelection {
 /** Keys are text, also in a numbered set. A list is in numeric order there, and otherwise in the order of `<`. */
 export type TaskRequest =
   | ({ readonly kind: 'list'; readonly after: string | undefined; readonly limit: number } & TaskSelection)
-  | { readonly kind: 'count' }
+  | ({ readonly kind: 'count' } & Pick<TaskSelection, 'search'>)
   | { readonly kind: 'show' | 'restart'; readonly key: string };
 
 /**
@@ -43,13 +43,16 @@ export interface TaskRow {
   readonly runningMs: number;
 }
 
-/** Each task is in at most one group. Those that this process declares but does not run count only in `tasks`. */
+/**
+ * Counts the tasks that match the search. Each is in at most one group. Those that this process declares but does not
+ * run count only in `tasks`.
+ */
 export interface TaskTotals {
   readonly tasks: number;
   readonly running: number;
   readonly failing: number;
   readonly paused: number;
-  /** The checksum of the names, which is 0 for numbers. */
+  /** The checksum of all of the set's names, which is 0 for numbers. */
   readonly digest: number;
 }
 

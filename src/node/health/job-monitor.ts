@@ -4,7 +4,6 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import {
   type FoundJob,
   JOBS_MAX,
-  keyAfter,
   parseJob,
   type ReadRange,
   summarizeJobs,
@@ -12,9 +11,11 @@ import {
   toText,
   under,
 } from '../../api/recipe-survey.ts';
+import { CLAIMS_PAGE_KEYS, type RangeFound } from '../../api/queue-counts.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { JobList, JobProblems } from '../../model/health/health-report.ts';
 import type { Revision, StoreQuery } from '../../model/kv/kv.ts';
+import { keyAfter } from '../../model/kv/prefix-range.ts';
 import {
   identifyDeadLetter,
   type JobName,
@@ -59,6 +60,8 @@ interface QueueState {
   readonly dueSince: number | undefined;
   readonly progressAt: number;
 }
+
+type ListedId = readonly [id: string, created: Revision];
 
 export class JobMonitor {
   /** The result of the leader's last poll. */
@@ -230,25 +233,9 @@ export class JobMonitor {
   async #readProgress(prefix: string, summary: QueueSummary): Promise<QueueState> {
     const now = this.#handle.now();
     if (summary.counts.waiting === 0) return { summary, oldest: 0, dueSince: undefined, progressAt: now };
-    const list = async (
-      directory: string,
-      more: Partial<StoreQuery>,
-    ): Promise<(readonly [id: string, created: Revision])[]> => {
-      const { kvs } = await this.#range({ ...under(prefix + directory), keysOnly: true, ...more });
-      return kvs.map(({ key, createRevision }) => [
-        toText(key).slice(prefix.length + directory.length),
-        createRevision,
-      ]);
-    };
-    const taken = new Map(await list('taken/', {}));
     const before = this.#queues.get(prefix);
-    // Sorting examines every item, which is unnecessary while the oldest one is still waiting.
-    const previous = await list('items/', { key: utf8(`${prefix}items/${before?.oldestId ?? ''}`), limit: 1 });
-    const items = previous.some(([id, created]) => created === before?.oldest && !taken.has(id))
-      ? previous
-      : await list('items/', { target: 'createRevision', order: 'ascend', limit: taken.size + 1 });
-    const [oldestId, oldest = 0] = items.find(([id]) => !taken.has(id)) ?? [];
-    const [timer] = await list('timers/', { limit: 1 });
+    const [oldestId, oldest = 0] = (await this.#findOldestWaiting(prefix, before)) ?? [];
+    const [timer] = await this.#list(`${prefix}timers/`, { limit: 1 });
     const timerAgeMs = this.#wall() - Number.parseInt(timer?.[0] ?? '', 10) || 0;
     const dueSince = now - Math.max(oldest === 0 ? 0 : this.#times.ageMs(oldest, now), timerAgeMs);
     const isUnchanged =
@@ -265,6 +252,34 @@ export class JobMonitor {
       dueSince,
       progressAt: isUnchanged ? Math.max(before.progressAt, dueSince) : now,
     };
+  }
+
+  async #findOldestWaiting(prefix: string, before: QueueState | undefined): Promise<ListedId | undefined> {
+    const [claims, items] = [`${prefix}taken/`, `${prefix}items/`];
+    const taken = new Set<string>();
+    for (let key: Uint8Array | undefined = utf8(claims); key !== undefined; ) {
+      const { kvs }: RangeFound = await this.#range({ ...under(claims), key, keysOnly: true, limit: CLAIMS_PAGE_KEYS });
+      for (const kv of kvs) taken.add(toText(kv.key).slice(claims.length));
+      const last = kvs[CLAIMS_PAGE_KEYS - 1];
+      key = last && keyAfter(last.key);
+    }
+    // Sorting examines every item, which is unnecessary while the oldest one is still waiting.
+    const [previous] = await this.#list(items, { key: utf8(items + (before?.oldestId ?? '')), limit: 1 });
+    if (previous !== undefined && previous[1] === before?.oldest && !taken.has(previous[0])) return previous;
+    const limit = Math.min(taken.size + 1, CLAIMS_PAGE_KEYS);
+    for (let minCreateRevision = 0; ; ) {
+      const page = await this.#list(items, { target: 'createRevision', order: 'ascend', limit, minCreateRevision });
+      const waiting = page.find(([id]) => !taken.has(id));
+      const lastCreated = page[limit - 1]?.[1];
+      if (waiting !== undefined || lastCreated === undefined) return waiting;
+      // The page may end among the items of one write, so the next one starts with that write.
+      minCreateRevision = Math.max(lastCreated, minCreateRevision + 1);
+    }
+  }
+
+  async #list(directory: string, query: Partial<StoreQuery>): Promise<ListedId[]> {
+    const { kvs } = await this.#range({ ...under(directory), keysOnly: true, ...query });
+    return kvs.map(({ key, createRevision }) => [toText(key).slice(directory.length), createRevision]);
   }
 
   async #hasNewDeadLetter(prefix: string): Promise<boolean> {

@@ -6,7 +6,7 @@ import type { Timer } from '../../model/ports/timers.ts';
 import { LARGE_ITEM_BYTES } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { StoreRefusedError } from '../errors.ts';
-import { writeAlone, writeInTurn } from '../ordered-writes.ts';
+import { isOverLimit, writeAlone, writeInTurn } from '../ordered-writes.ts';
 import { isUnusedId, type QueueKeys, queueKeys, timerKey } from './queue-keys.ts';
 import { puttingItem } from './queue-log.ts';
 import { encodeText, firstIn, putting, reading } from '../store/store.ts';
@@ -120,7 +120,10 @@ export class QueueProducer {
         else if (error instanceof UnreachableError) {
           turn.outage = error;
           fail([...members.splice(0), ...this.#waiting.splice(0)], error, error);
-        } else fail(members.splice(0, count), error);
+        } else {
+          const reason = explain(error, (members[0] as Pending).item);
+          fail(members.splice(0, count), reason);
+        }
       }
       batch = this.#batchOf(members);
     }
@@ -220,6 +223,13 @@ function reserving({ errors }: QueueKeys, id: string): StoreOperation {
   const key = errors + id;
   const padding = new Uint8Array(FAILURE_LOG_BYTES + LATER_KEYS_MAX * (Buffer.byteLength(key) + KEY_OVERHEAD_BYTES));
   return { kind: 'txn', compares: [], success: [], failure: [putting(key, padding)] };
+}
+
+function explain(error: unknown, { value }: NewItem): unknown {
+  if (value.length <= RESERVING_ITEM_BYTES || !isOverLimit(error)) return error;
+  return new StoreRefusedError(
+    `${error.message}: the item has ${value.length} bytes, and must be smaller than a request by 8 KiB, or more with long names, to leave room for its dead letter`,
+  );
 }
 
 function fail(members: readonly Pending[], error: unknown, outage?: Error): void {

@@ -18,11 +18,12 @@ import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { onAbort } from '../../api/abortable.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
+import { countQueue, type RangeFound } from '../../api/queue-counts.ts';
 import type { KvBytes } from '../../api/kv/kv-arguments.ts';
 import { optionFields } from '../../io/option-fields.ts';
-import type { StoreOperation } from '../../model/kv/kv.ts';
+import type { StoreOperation, StoreQuery } from '../../model/kv/kv.ts';
 import type { Timer } from '../../model/ports/timers.ts';
-import { queueCountQueries, type QueueCounts, toQueueCounts } from '../../model/workloads/recipe-keys.ts';
+import type { QueueCounts } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { checkBacklog } from '../ordered-writes.ts';
 import { describeError, errorReporter } from '../failure-reports.ts';
@@ -223,10 +224,12 @@ export class Queue implements AsyncIterable<QueueItem> {
   /** Returns the number of items in each state, across all processes. */
   async counts(): Promise<QueueCounts> {
     const { store, clocks } = this.#context;
-    const queries = queueCountQueries(this.#settings.keys.all, clocks.wall());
-    const success = queries.map((query): StoreOperation => ({ kind: 'range', ...query }));
-    const { results } = await this.#context.guardCall(store.txn({ kind: 'txn', compares: [], success, failure: [] }));
-    return toQueueCounts(results.filter((result) => result.kind === 'range'));
+    const readAll = async (queries: readonly StoreQuery[]): Promise<RangeFound[]> => {
+      const success = queries.map((query): StoreOperation => ({ kind: 'range', ...query }));
+      const { results } = await store.txn({ kind: 'txn', compares: [], success, failure: [] });
+      return results.filter((result) => result.kind === 'range');
+    };
+    return (await this.#context.guardCall(countQueue(readAll, this.#settings.keys.all, clocks.wall()))).counts;
   }
 
   /**

@@ -4,6 +4,7 @@
  * `push-pull.ts`.
  */
 import { DecodeError } from '../../base/errors.ts';
+import { TAG_FILTERS_MAX } from '../../base/pattern.ts';
 import { tryDecode } from '../decoded.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
@@ -101,8 +102,8 @@ export interface SerfDecodeFailure {
   readonly reason: string;
 }
 
-/** The maximum number of filters per query. Real peers send at most two. */
-const FILTERS_MAX = 16;
+/** A query has one filter for each tag, and one for node names. */
+const FILTERS_MAX: number = TAG_FILTERS_MAX + 1;
 
 export function encodeSerfMessage(message: SerfMessage): Uint8Array {
   const out = new MsgpackWriter().u8(SERF_TYPE[message.kind]);

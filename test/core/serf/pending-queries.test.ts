@@ -72,6 +72,17 @@ describe('an outgoing query', () => {
     assert.match(JSON.stringify(n1.replies.get(bad)), /refused.*not a valid regular expression/);
   });
 
+  it('reaches the other members with as many filters as it may have', () => {
+    const net = new SerfWorld(2);
+    const [n1] = net.cluster(3, { config: { queryBytesMax: 1_300 } }) as [SerfNode];
+    const tags = (count: number) => new Map(Array.from({ length: count }, (_, at) => [`${at}`, '']));
+    ask(net, n1, 1, { nodes: ['n2', 'n3'], tags: tags(64), wantsAck: true });
+    net.run(1_000);
+    assert.deepEqual(names(eventsOfKind(n1, 'queryAck')), ['n2', 'n3']);
+    const refused = ask(net, n1, 2, { tags: tags(65) });
+    assert.match(JSON.stringify(n1.replies.get(refused)), /refused.*at most 64 tags/);
+  });
+
   it('16.3: accepts one response per member, before the deadline and within the size limit', () => {
     const net = new SerfWorld(3);
     const [n1, n2] = net.cluster(2) as [SerfNode, SerfNode];

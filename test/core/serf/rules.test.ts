@@ -63,6 +63,20 @@ describe('an event or query that is older than its buffer', () => {
   });
 });
 
+describe('a Serf message', () => {
+  it('is dropped if no datagram could carry it', () => {
+    const event = (lamportTime: number, bytes: number) => {
+      const base = { kind: 'userEvent', lamportTime, name: 'e', coalesce: false } as const;
+      const overhead = encodeSerfMessage({ ...base, payload: new Uint8Array(1_000) }).length - 1_000;
+      return { ...base, payload: new Uint8Array(bytes - overhead) };
+    };
+    const node = withPeer();
+    node.hear(event(10, 64 * 1024));
+    node.hear(event(20, 64 * 1024 + 1));
+    assert.equal(node.serf.stats.eventClock, 11);
+  });
+});
+
 describe('Lamport clocks', () => {
   it('14.1: start at 1 and stay ahead of every time that they have witnessed', () => {
     const clock = new LamportClock();

@@ -10,7 +10,7 @@ const names = (from: number, to: number): string[] => Array.from({ length: to - 
 
 it('lists, shows and changes tasks in any process', async () => {
   await using cluster = new OperatedCluster(false);
-  const { management } = await cluster.start('n1', { checks: 20, others: { relay: 12, feeds: names(0, 1_500) } });
+  const { management, url } = await cluster.start('n1', { checks: 20, others: { relay: 12, feeds: names(0, 1_500) } });
   await cluster.start('n2', { checks: 0, others: { relay: 12, feeds: names(300, 1_800) } });
   using client = await connectManagement(management);
   const { operations } = client;
@@ -20,6 +20,16 @@ it('lists, shows and changes tasks in any process', async () => {
       const found = await operations.getTask(task).catch(() => undefined);
       return (found !== undefined && matches(found)) || JSON.stringify(found ?? null);
     });
+  /** Asks as the console does, for a page that has only some of the matches. */
+  const countOf = async (filter: object): Promise<unknown> => {
+    const body = JSON.stringify({ method: 'funk.v1.Operations/ListTasks', request: { ...filter, limit: 1 } });
+    const reply = await fetch(new URL('console/ask', url), {
+      method: 'POST',
+      headers: { 'Content-Type': 'application/json' },
+      body,
+    });
+    return ((await reply.json()) as { readonly response: { readonly count?: number } }).response.count;
+  };
   const partial = new Set([...names(0, 300), ...names(1_500, 1_800)]);
   await until('both processes run all sets', async () => {
     const lists = await Promise.all(['checks', 'feeds', 'relay'].map((set) => operations.listTasks({ set })));
@@ -44,6 +54,14 @@ it('lists, shows and changes tasks in any process', async () => {
       ['relay', 'numbered', 12, 12, 0],
     ],
   );
+  const hasSeven = (key: string): boolean => key.includes('7');
+  for (const [filter, keys] of [
+    [{ set: 'feeds', search: '7' }, names(0, 1_800).filter(hasSeven)],
+    [{ set: 'feeds', search: '7', key: 'k9', onlyFailing: true }, keysOf({ tasks: nowhere }).filter(hasSeven)],
+    [{ set: 'relay', search: '1', key: '9' }, ['1', '10', '11']],
+    [{ set: 'relay', key: '3', onlyFailing: true }, []],
+  ] as const)
+    assert.equal(await countOf(filter), keys.length, JSON.stringify(filter));
   const page = await operations.listTasks({ set: 'relay', after: '8', limit: 2 });
   assert.deepEqual([keysOf(page), page.nextKey], [['9', '10'], '10']);
   assert.deepEqual(keysOf(await operations.listTasks({ set: 'relay', search: '1' })), ['1', '10', '11']);
@@ -73,6 +91,7 @@ it('lists, shows and changes tasks in any process', async () => {
   await operations.putTask(acme, '{"throws":"no route"}');
   await whenTask(acme, ({ lastError }) => lastError === 'no route');
   assert.deepEqual(keysOf(await operations.listTasks({ set: 'checks', onlyFailing: true })), ['acme']);
+  assert.equal(await countOf({ set: 'checks', key: 'b', onlyFailing: true }), 1);
   assert.deepEqual([await operations.deleteTask(acme), await operations.deleteTask(acme)], [true, false]);
 
   const later = { set: 'later', key: 'a' };
@@ -83,6 +102,7 @@ it('lists, shows and changes tasks in any process', async () => {
     (await operations.listTasks({ set: 'later' })).tasks.map(({ status }) => status),
     ['paused', 'nowhere'],
   );
+  assert.equal(await countOf({ set: 'later', key: 'b', onlyFailing: true }), 1);
   const undeclared = (await operations.listTaskSets()).sets.find(({ name }) => name === 'later');
   assert.deepEqual([undeclared?.processes, undeclared?.tasks, undeclared?.paused, undeclared?.nowhere], [0, 2, 1, 1]);
 

@@ -48,6 +48,33 @@ function emptyItems(field: number, bytes: number): Buffer {
 }
 
 describe('a node with a small heap', () => {
+  it('counts a queue that has more items in back-off than fit in one result', async () => {
+    await using scratch = new Scratch();
+    const node = await startNode(scratch, ['--bootstrap']);
+    await using kv = connectKv(await node.endpoint(MANAGEMENT));
+    const [items, prefix] = [160_000, 'shop/.queue/mail/'];
+    // Every thousandth item is active, and the last ten are waiting.
+    const puts = Array.from({ length: items + 10 }, (_, at) => [
+      { kind: 'put', key: `${prefix}items/${at}`, value: 'x' } as const,
+      ...(at < items
+        ? [{ kind: 'put', key: `${prefix}taken/${at}`, value: at % 1_000 ? 'back-off' : 'me' } as const]
+        : []),
+    ]).flat();
+    for (let at = 0; at < puts.length; at += 128) await kv.txn([], puts.slice(at, at + 128), [], call);
+
+    const counts = { waiting: 10, active: 160, delayed: items - 160, failed: 0 };
+    await using shared = coordination(await node.endpoint('ep.client'), { namespace: 'shop' });
+    assert.deepEqual(await shared.queue('mail').counts(), counts);
+    const listed = await funkctlAsAdmin(scratch, node, 'queues', 'ls', 'shop', '--json');
+    assert.deepEqual(JSON.parse(listed.out), { queues: [{ namespace: 'shop', name: 'mail', ...counts }] });
+    const read = async (path: string): Promise<string> =>
+      await (await fetch(`http://${await node.endpoint('ep.http')}${path}`)).text();
+    assert.deepEqual(JSON.parse(await read('/console/queues')).rows[0].counts, counts);
+    await until('the leader has found the oldest waiting item', async () =>
+      /^funknode_recipes_queue_oldest_due_age_seconds\{.*\} [1-9]/m.test(await read('/metrics')),
+    );
+  });
+
   it('rejects huge lists on the management port, whichever method gets them', async () => {
     await using scratch = new Scratch();
     const node = await startNode(scratch, ['--bootstrap']);
@@ -207,6 +234,7 @@ for (const mode of ['--bootstrap', '--secure'])
           else fails = size;
           await queue.clear();
         }
+        await assert.rejects(queue.put(new Uint8Array(fits + 8), options), /too large.*the item has \d+ bytes.* 8 KiB/);
         // The numbers in a request can grow by a few bytes.
         const value = new Uint8Array(fits - 8);
         for (const count of [1, 2]) {

@@ -64,6 +64,16 @@ it('counts, pages, searches and changes tasks', { skip: skipWithout('chromium') 
   await row(/^checks stored 1 100,000 100,000 0 0 0 /);
 
   await follow('checks');
+  await page.getByLabel('Key contains').fill('77');
+  const matches = Array.from({ length: 100_000 }, (_, at) => `${at}`).filter((key) => key.includes('77')).length;
+  await page.getByText(`100 of ${matches.toLocaleString('en')} tasks`).waitFor();
+  for (const status of [502, 504]) {
+    await page.route('**/console/ask', (route) => route.fulfill({ status, body: '<h1>nginx</h1>' }));
+    const notice = page.locator('.task-list .load-state:has-text("old, because the node is not responding")');
+    await notice.waitFor();
+    await page.unroute('**/console/ask');
+    await notice.waitFor({ state: 'detached' });
+  }
   await page.getByLabel('Key contains').fill('99999');
   await row(/^site-099999 n2 running /);
   cluster.process('n2').signal('SIGUSR2');

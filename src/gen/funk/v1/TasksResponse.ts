@@ -7,10 +7,14 @@ export interface TasksResponse {
   'tasks'?: (_funk_v1_TaskInfo)[];
   'nextKey'?: (string);
   'missing'?: (_funk_v1_MissingProcess)[];
+  'count'?: (number);
+  '_count'?: "count";
 }
 
 export interface TasksResponse__Output {
   'tasks': (_funk_v1_TaskInfo__Output)[];
   'nextKey': (string);
   'missing': (_funk_v1_MissingProcess__Output)[];
+  'count'?: (number);
+  '_count'?: "count";
 }

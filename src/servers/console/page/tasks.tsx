@@ -84,9 +84,8 @@ function TaskList({ set, total }: { readonly set: string; readonly total: number
   const onlyFailing = route.query.has('failing');
   const polled = useTasksCall<Tasks>('ListTasks', { set, key, limit: PAGE_ROWS, search, onlyFailing });
   const { tasks = [], nextKey: next = '', missing = [] } = polled.response ?? {};
-  // Only the processes can filter the tasks, and they do not count the matches on other pages.
   const isWhole = key === '' && next === '' && missing.length === 0;
-  const count = isWhole ? tasks.length : search === '' && !onlyFailing ? total : undefined;
+  const count = isWhole ? tasks.length : search === '' && !onlyFailing ? total : polled.response?.count;
   const page = { shown: tasks.length, count: count ?? tasks.length, isCountExact: count !== undefined, next };
   return (
     <div class="task-list">

@@ -41,7 +41,7 @@ export function readOwnPages(
   { key = '', limit, onlyFailing = false, search = '' }: TasksRequest,
 ): Promise<ProcessPage[]> {
   const list = { after: key || undefined, limit: pageLimit(limit), onlyFailing, search };
-  const request: TaskRequest = kind === 'list' ? { kind, ...list } : { kind, key };
+  const request: TaskRequest = kind === 'list' ? { kind, ...list } : { kind, key, search };
   const own = { nodeId: context.handle.view().id, configJson: '', stateJson: '' };
   return Promise.all(
     sets.map(async (set) => {

@@ -27,6 +27,10 @@ interface Page {
   readonly nextKey: string;
 }
 
+interface CountedPage extends Page {
+  readonly count?: number;
+}
+
 const kvClients: WeakMap<NodeHandle, KvClient> = new WeakMap();
 
 /** Returns a client that uses the store without any checks. The caller must already be authorized. */
@@ -89,23 +93,31 @@ export class SetReader {
     return this.#storedRow(key, marks.includes(''));
   }
 
-  async list({ key = '', limit, onlyFailing = false, search = '' }: TasksRequest): Promise<Page> {
+  /** `count` is the number of matches on all pages. It is absent without a filter, or if counting takes too long. */
+  async list({ key = '', limit, onlyFailing = false, search = '' }: TasksRequest): Promise<CountedPage> {
+    const isFiltered = onlyFailing || search !== '';
+    const counts = isFiltered ? this.#add(await this.#read('count', { search })) : undefined;
     // No process knows that a task runs nowhere, so finding one takes all of their lists.
-    const needsAll = onlyFailing && (this.#add(await this.#read('count', {}))?.nowhere ?? 1) > 0;
+    const needsAll = onlyFailing && (counts?.nowhere ?? 1) > 0;
     const wanted = pageLimit(limit);
     const query = { search, ...(needsAll || this.#nodes.length === 0 ? {} : { onlyFailing, limit: wanted }) };
     const matches = (row: Row): boolean =>
       row.key.includes(search) && (!onlyFailing || row.isFailing || row.status === 'nowhere');
     const tasks: Row[] = [];
-    let nextKey = key;
-    do {
-      const page = await this.#readPage({ ...query, key: nextKey });
-      tasks.push(...page.tasks.filter(matches));
-      nextKey = page.nextKey;
-    } while (nextKey !== '' && tasks.length < wanted && performance.now() < this.#scanUntil);
-    return tasks.length > wanted
-      ? { tasks: tasks.slice(0, wanted), nextKey: (tasks[wanted - 1] as Row).key }
-      : { tasks, nextKey };
+    const nextKey = await this.#scan({ ...query, key }, (rows) => tasks.push(...rows.filter(matches)) < wanted);
+    const page =
+      tasks.length > wanted
+        ? { tasks: tasks.slice(0, wanted), nextKey: (tasks[wanted - 1] as Row).key }
+        : { tasks, nextKey };
+    if (!isFiltered) return page;
+    if (key === '' && nextKey === '') return { ...page, count: tasks.length };
+    if (counts !== undefined) return { ...page, count: onlyFailing ? counts.failing + counts.nowhere : counts.tasks };
+    let count = 0;
+    const unread = await this.#scan({ search, key: '' }, (rows) => {
+      count += rows.filter(matches).length;
+      return true;
+    });
+    return unread === '' ? { ...page, count } : page;
   }
 
   /** `pages` are the processes' counts. */
@@ -142,16 +154,23 @@ export class SetReader {
 
   async #countByKey(atLeast: number): Promise<Counts> {
     const counts = { tasks: 0, running: 0, failing: 0, paused: 0, nowhere: 0, unknown: 0 };
-    let key = '';
-    do {
-      const { tasks, nextKey } = await this.#readPage({ key });
-      for (const { status, nodeId, isFailing } of tasks)
+    const key = await this.#scan({ key: '' }, (rows) => {
+      for (const { status, nodeId, isFailing } of rows)
         counts[nodeId === '' ? (status as keyof Counts) : isFailing ? 'failing' : 'running'] += 1;
-      counts.tasks += tasks.length;
-      key = nextKey;
-    } while (key !== '' && performance.now() < this.#scanUntil);
+      counts.tasks += rows.length;
+      return true;
+    });
     const unread = key === '' ? 0 : Math.max(1, atLeast - counts.tasks);
     return { ...counts, tasks: counts.tasks + unread, unknown: counts.unknown + unread };
+  }
+
+  /** Reads pages until `visit` returns false or time runs out. Returns the key after which the list continues. */
+  async #scan(query: TasksRequest, visit: (rows: readonly Row[]) => boolean): Promise<string> {
+    for (let { key } = query; ; ) {
+      const { tasks, nextKey } = await this.#readPage({ ...query, key: key ?? '' });
+      if (!visit(tasks) || nextKey === '' || performance.now() >= this.#scanUntil) return nextKey;
+      key = nextKey;
+    }
   }
 
   async #read(kind: QueryKind, query: TasksRequest): Promise<ProcessPage[]> {

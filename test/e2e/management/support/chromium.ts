@@ -35,6 +35,8 @@ export interface Page {
   on(event: 'pageerror', listener: (error: Error) => void): void;
   on(event: 'dialog', listener: (dialog: { message(): string; dismiss(): Promise<void> }) => void): void;
   on(event: 'request', listener: (request: { url(): string }) => void): void;
+  route(url: string, handler: (route: { fulfill(response: object): Promise<void> }) => unknown): Promise<void>;
+  unroute(url: string): Promise<void>;
   waitForURL(url: string): Promise<void>;
 }
 
