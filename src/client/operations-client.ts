@@ -55,7 +55,7 @@ export interface EntityFilter extends Omit<EntityAddress, 'key'> {
 }
 
 export type TaskInfo = TaskInfo__Output;
-export type TaskList = TasksResponse__Output;
+export type TaskList = Pick<TasksResponse__Output, 'tasks' | 'nextKey' | 'missing'>;
 export type TaskSetList = TaskSetsResponse__Output;
 export type TaskChange = TaskChangeResponse__Output;
 
