@@ -178,7 +178,7 @@ func typedErrors(client *clientv3.Client) {
 		report(expected.Error(), err == expected)
 	}
 	is(rpctypes.ErrCompacted, clientv3.OpGet("a", clientv3.WithRev(1)))
-	is(rpctypes.ErrFutureRev, clientv3.OpGet("a", clientv3.WithRev(1<<40)))
+	is(rpctypes.ErrFutureRev, clientv3.OpGet("a", clientv3.WithRev(1<<62)))
 	is(rpctypes.ErrEmptyKey, clientv3.OpPut("", ""))
 	is(rpctypes.ErrLeaseNotFound, clientv3.OpPut("a", "", clientv3.WithLease(1)))
 	is(rpctypes.ErrKeyNotFound, clientv3.OpPut("a", "", clientv3.WithIgnoreValue()))
