@@ -2871,6 +2871,10 @@ export const DEFINITIONS: object = {
         "configJson": {
          "type": "string",
          "id": 6
+        },
+        "withCount": {
+         "type": "bool",
+         "id": 7
         }
        }
       },

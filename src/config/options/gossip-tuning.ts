@@ -482,12 +482,7 @@ type InternalSwimSetting =
   | 'membersMax'
   | 'streamsAcceptedMax'
   | 'streamBufferedBytesMax';
-type InternalSerfSetting =
-  | 'recentPerTime'
-  | 'userEventBytesMax'
-  | 'tagsHeldBytesMax'
-  | 'recentIntentsMax'
-  | 'membersMax';
+type InternalSerfSetting = 'userEventBytesMax' | 'tagsHeldBytesMax' | 'recentIntentsMax' | 'membersMax';
 
 const PROFILES: ReadonlyMap<SwimProfile, SerfConfig> = new Map(
   (['lan', 'wan', 'local'] as const).map((profile) => [

@@ -39,8 +39,6 @@ export interface SerfConfig {
   readonly recentEventTimes: number;
   /** The number of recent Lamport times to remember queries for (Serf's QueryBuffer). */
   readonly recentQueryTimes: number;
-  /** The number of distinct events or queries remembered per Lamport time. A well-behaved cluster has one or two. */
-  readonly recentPerTime: number;
   /** The maximum combined size of an incoming user event's name and payload (Serf's hard UserEventSizeLimit). */
   readonly userEventBytesMax: number;
   /**
@@ -115,7 +113,6 @@ export function serfConfig(
     queueCheckIntervalMs: 30_000,
     recentEventTimes: 512,
     recentQueryTimes: 512,
-    recentPerTime: 64,
     userEventBytesMax: 9_216,
     userEventSendBytesMax: 512,
     queryBytesMax: 1_024,
@@ -157,7 +154,6 @@ const BOUNDS: Readonly<
   queueCheckIntervalMs: [10, DAY_MS],
   recentEventTimes: [1, 65_536],
   recentQueryTimes: [1, 65_536],
-  recentPerTime: [1, 65_536],
   userEventBytesMax: [1, 9_216],
   userEventSendBytesMax: [1, 9_216],
   queryBytesMax: [128, 9_216],

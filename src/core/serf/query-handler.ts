@@ -67,6 +67,10 @@ interface Pending {
 /** The minimum memberlist protocol version that a member needs in order to relay responses. */
 const RELAY_PROTOCOL_MIN = 5;
 
+const RECENT_BYTES_MAX: number = 4 * 1024 * 1024;
+/** The approximate memory that one remembered query takes. */
+const QUERY_ID_BYTES = 64;
+
 export class QueryHandler {
   readonly clock: LamportClock = new LamportClock();
   readonly #config: SerfConfig;
@@ -100,8 +104,12 @@ export class QueryHandler {
     this.#random = random;
     this.#keys = keys;
     this.#sendLater = sendLater;
-    const limits = { times: config.recentQueryTimes, itemsPerTime: config.recentPerTime };
-    this.#recent = new RecentRing<number>(limits, (a, b) => a === b);
+    this.#recent = new RecentRing<number>({
+      times: config.recentQueryTimes,
+      bytesMax: RECENT_BYTES_MAX,
+      bytesOf: () => QUERY_ID_BYTES,
+      keyOf: (id) => id,
+    });
   }
 
   /** Handles the query if it is new and its filters match this node. */

@@ -9,28 +9,33 @@ export interface RecentSlot<Item> {
   readonly items: readonly Item[];
 }
 
-/** The result of `remember`. `full` means that there are too many items with the same Lamport time. */
-export type RememberResult = 'new' | 'seen' | 'tooOld' | 'full';
+export type RememberResult = 'new' | 'seen' | 'tooOld';
 
-export interface RecentRingLimits<Item> {
+export interface RecentRingOptions<Item> {
   readonly times: number;
-  readonly itemsPerTime: number;
-  /** If the items take more than `max` in total, the oldest slots are dropped, and their times count as seen. */
-  readonly bytes?: { readonly max: number; readonly of: (item: Item) => number };
+  /** If the items take more than this in total, the oldest slots are dropped, and their times count as seen. */
+  readonly bytesMax: number;
+  readonly bytesOf: (item: Item) => number;
+  /** Two items with the same Lamport time are the same if their keys are equal. */
+  readonly keyOf: (item: Item) => string | number;
+}
+
+interface Slot<Item> {
+  readonly lamportTime: number;
+  /** Members that send at the same moment use the same time, so a slot can have an item from each of them. */
+  readonly items: Map<string | number, Item>;
 }
 
 export class RecentRing<Item> {
-  readonly #limits: RecentRingLimits<Item>;
-  readonly #isSame: (a: Item, b: Item) => boolean;
+  readonly #options: RecentRingOptions<Item>;
   /** The slots, indexed by Lamport time modulo the length of the array. */
-  readonly #slots: ({ lamportTime: number; items: Item[] } | undefined)[];
+  readonly #slots: (Slot<Item> | undefined)[];
   #minTime = 0;
   #bytes = 0;
 
-  constructor(limits: RecentRingLimits<Item>, isSame: (a: Item, b: Item) => boolean) {
-    this.#limits = limits;
-    this.#isSame = isSame;
-    this.#slots = new Array<undefined>(limits.times).fill(undefined);
+  constructor(options: RecentRingOptions<Item>) {
+    this.#options = options;
+    this.#slots = new Array<undefined>(options.times).fill(undefined);
   }
 
   /** Treats items before `time` as `seen` from now on. */
@@ -40,40 +45,39 @@ export class RecentRing<Item> {
 
   /** Remembers `item` if it is new. `clock` is the clock's time after it has witnessed `lamportTime`. */
   remember(lamportTime: number, clock: number, item: Item): RememberResult {
+    const { times, bytesMax, bytesOf, keyOf } = this.#options;
     if (lamportTime < this.#minTime) return 'seen';
-    if (clock > this.#limits.times && lamportTime < clock - this.#limits.times) return 'tooOld';
-    const at = lamportTime % this.#limits.times;
-    const slot = this.#slots[at];
-    if (slot?.lamportTime !== lamportTime) {
-      this.#drop(at);
-      this.#slots[at] = { lamportTime, items: [item] };
-    } else if (slot.items.some((held) => this.#isSame(held, item))) return 'seen';
-    else if (slot.items.length >= this.#limits.itemsPerTime) return 'full';
-    else slot.items.push(item);
-    this.#bytes += this.#limits.bytes?.of(item) ?? 0;
-    while (this.#bytes > (this.#limits.bytes?.max ?? 0)) {
-      const oldest = this.filled().reduce((time, one) => Math.min(time, one.lamportTime), Infinity);
-      this.#drop(oldest % this.#limits.times);
+    if (clock > times && lamportTime < clock - times) return 'tooOld';
+    const at = lamportTime % times;
+    if (this.#slots[at]?.lamportTime !== lamportTime) this.#drop(at);
+    this.#slots[at] ??= { lamportTime, items: new Map() };
+    const { items } = this.#slots[at];
+    const key = keyOf(item);
+    if (items.has(key)) return 'seen';
+    items.set(key, item);
+    this.#bytes += bytesOf(item);
+    while (this.#bytes > bytesMax) {
+      const oldest = this.#slots.reduce((time, slot) => Math.min(time, slot?.lamportTime ?? time), Infinity);
+      this.#drop(oldest % times);
       this.forgetBefore(oldest + 1);
     }
     return 'new';
   }
 
   #drop(at: number): void {
-    for (const item of this.#slots[at]?.items ?? []) this.#bytes -= this.#limits.bytes?.of(item) ?? 0;
+    for (const item of this.#slots[at]?.items.values() ?? []) this.#bytes -= this.#options.bytesOf(item);
     this.#slots[at] = undefined;
   }
 
   /** Returns the slots that contain items. */
   filled(): RecentSlot<Item>[] {
-    return this.#slots.filter((slot) => slot !== undefined);
+    return this.#slots.flatMap((slot) => (slot === undefined ? [] : { ...slot, items: [...slot.items.values()] }));
   }
 
   check(): void {
     this.#slots.forEach((slot, at) => {
-      if (slot === undefined) return;
-      assert(slot.lamportTime % this.#limits.times === at, 'items in one slot must share a Lamport time');
-      assert(slot.items.length <= this.#limits.itemsPerTime, 'the number of items in a slot must not exceed its limit');
+      if (slot !== undefined)
+        assert(slot.lamportTime % this.#options.times === at, 'items in one slot must share a Lamport time');
     });
   }
 }

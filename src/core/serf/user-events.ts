@@ -1,5 +1,5 @@
 /** Deduplicates user events from all nodes, so that each is handled and rebroadcast once (serf-wire.md 15). */
-import { equalBytes, EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
+import { binaryText, EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import { encodeSerfMessage, type UserEvent } from '../../wire/serf/messages.ts';
 import type { EventSlot, RecentEvent } from '../../wire/serf/push-pull.ts';
 import type { SerfConfig } from './config.ts';
@@ -17,9 +17,12 @@ export class UserEvents {
 
   constructor(config: SerfConfig) {
     this.#config = config;
-    const bytes = { max: RECENT_BYTES_MAX, of: (event: RecentEvent) => sizeOf(event) + EVENT_OVERHEAD_BYTES };
-    const limits = { times: config.recentEventTimes, itemsPerTime: config.recentPerTime, bytes };
-    this.#recent = new RecentRing<RecentEvent>(limits, isSameEvent);
+    this.#recent = new RecentRing<RecentEvent>({
+      times: config.recentEventTimes,
+      bytesMax: RECENT_BYTES_MAX,
+      bytesOf: (event) => sizeOf(event) + EVENT_OVERHEAD_BYTES,
+      keyOf: ({ name, payload }) => `${name.length} ${name}${binaryText(payload ?? EMPTY_BYTES)}`,
+    });
   }
 
   /** Returns `new` if the event should be delivered and rebroadcast. */
@@ -71,8 +74,4 @@ export class UserEvents {
 
 function sizeOf({ name, payload }: RecentEvent): number {
   return utf8(name).length + (payload?.length ?? 0);
-}
-
-function isSameEvent(a: RecentEvent, b: RecentEvent): boolean {
-  return a.name === b.name && equalBytes(a.payload ?? EMPTY_BYTES, b.payload ?? EMPTY_BYTES);
 }

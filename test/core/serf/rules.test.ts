@@ -278,12 +278,34 @@ describe('incoming user events', () => {
     assert.equal(node.gossiped().length, 1);
   });
 
-  it('are limited in size and in number per Lamport time', () => {
-    const node = withPeer({ recentPerTime: 3 });
+  it('are limited in size, but all members can send one with the same Lamport time, and also a query', () => {
+    const node = withPeer();
     node.hear(event(5, 'big', new Uint8Array(9_300)));
-    for (let i = 0; i < 9; i++) node.hear(event(6, `e${i}`));
-    assert.equal(node.gossiped().length, 3);
-    const ring = new RecentRing<string>({ times: 4, itemsPerTime: 1 }, (a, b) => a === b);
+    for (let round = 0; round < 2; round++)
+      for (let id = 0; id < 4_096; id++) {
+        node.hear(event(6, 'e', utf8(`${id}`.padEnd(480))));
+        node.hear(query({ id }));
+      }
+    const count = (wanted: string): number => node.kinds().filter((kind) => kind === wanted).length;
+    assert.deepEqual([count('userEvent'), count('queryAsked')], [4_096, 4_096]);
+  });
+
+  it('differ if their names and payloads are split differently', () => {
+    const node = withPeer();
+    for (const [name, payload] of [
+      ['ab', 'c'],
+      ['a', 'bc'],
+      ['ab', 'c'],
+    ] as const)
+      node.hear(event(6, name, utf8(payload)));
+    assert.equal(node.gossiped().length, 2);
+  });
+
+  const ringOf = (bytesMax: number) =>
+    new RecentRing<string>({ times: 4, bytesMax, bytesOf: (item) => item.length, keyOf: (item) => item });
+
+  it('are remembered for as many Lamport times as the ring has slots', () => {
+    const ring = ringOf(100);
     assert.deepEqual(
       [
         ring.remember(1, 2, 'a'),
@@ -292,7 +314,7 @@ describe('incoming user events', () => {
         ring.remember(5, 6, 'c'),
         ring.remember(1, 6, 'a'),
       ],
-      ['new', 'seen', 'full', 'new', 'tooOld'],
+      ['new', 'seen', 'new', 'new', 'tooOld'],
     );
     ring.forgetBefore(9);
     assert.equal(ring.remember(8, 9, 'd'), 'seen');
@@ -300,8 +322,7 @@ describe('incoming user events', () => {
   });
 
   it('are forgotten, oldest first, when they take too much space, but are not accepted again', () => {
-    const bytes = { max: 5, of: (item: string) => item.length };
-    const ring = new RecentRing<string>({ times: 4, itemsPerTime: 9, bytes }, (a, b) => a === b);
+    const ring = ringOf(5);
     for (const time of [1, 2, 3]) assert.equal(ring.remember(time, 4, 'ab'), 'new');
     assert.equal(ring.remember(1, 4, 'ab'), 'seen');
     assert.equal(ring.remember(6, 7, 'abc'), 'new');

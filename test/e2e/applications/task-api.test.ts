@@ -22,7 +22,10 @@ it('lists, shows and changes tasks in any process', async () => {
     });
   /** Asks as the console does, for a page that has only some of the matches. */
   const countOf = async (filter: object): Promise<unknown> => {
-    const body = JSON.stringify({ method: 'funk.v1.Operations/ListTasks', request: { ...filter, limit: 1 } });
+    const body = JSON.stringify({
+      method: 'funk.v1.Operations/ListTasks',
+      request: { ...filter, limit: 1, withCount: true },
+    });
     const reply = await fetch(new URL('console/ask', url), {
       method: 'POST',
       headers: { 'Content-Type': 'application/json' },

@@ -69,7 +69,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     by: 'story',
     play: 'G-8',
     file: 'src/core/serf/recent-ring.js',
-    rule: 'if (slot.items.some((held) => this.#isSame(held, item)))',
+    rule: 'if (items.has(key))',
     broken: 'if (false)',
     foundBy: /G-8/,
     seeds: 3,

@@ -8,6 +8,7 @@ export interface TasksRequest {
   'onlyFailing'?: (boolean);
   'search'?: (string);
   'configJson'?: (string);
+  'withCount'?: (boolean);
 }
 
 export interface TasksRequest__Output {
@@ -17,4 +18,5 @@ export interface TasksRequest__Output {
   'onlyFailing': (boolean);
   'search': (string);
   'configJson': (string);
+  'withCount': (boolean);
 }

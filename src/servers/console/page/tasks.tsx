@@ -82,10 +82,11 @@ function TaskList({ set, total }: { readonly set: string; readonly total: number
   const route = useRoute();
   const [key, search] = [route.query.get('from') ?? '', route.query.get('search') ?? ''];
   const onlyFailing = route.query.has('failing');
-  const polled = useTasksCall<Tasks>('ListTasks', { set, key, limit: PAGE_ROWS, search, onlyFailing });
+  const withCount = search !== '' || onlyFailing;
+  const polled = useTasksCall<Tasks>('ListTasks', { set, key, limit: PAGE_ROWS, search, onlyFailing, withCount });
   const { tasks = [], nextKey: next = '', missing = [] } = polled.response ?? {};
   const isWhole = key === '' && next === '' && missing.length === 0;
-  const count = isWhole ? tasks.length : search === '' && !onlyFailing ? total : polled.response?.count;
+  const count = isWhole ? tasks.length : withCount ? polled.response?.count : total;
   const page = { shown: tasks.length, count: count ?? tasks.length, isCountExact: count !== undefined, next };
   return (
     <div class="task-list">

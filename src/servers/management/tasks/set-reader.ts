@@ -93,10 +93,9 @@ export class SetReader {
     return this.#storedRow(key, marks.includes(''));
   }
 
-  /** `count` is the number of matches on all pages. It is absent without a filter, or if counting takes too long. */
-  async list({ key = '', limit, onlyFailing = false, search = '' }: TasksRequest): Promise<CountedPage> {
-    const isFiltered = onlyFailing || search !== '';
-    const counts = isFiltered ? this.#add(await this.#read('count', { search })) : undefined;
+  /** `count` is the number of matches on all pages. It is absent unless it is requested and can be found in time. */
+  async list({ key = '', limit, onlyFailing = false, search = '', withCount }: TasksRequest): Promise<CountedPage> {
+    const counts = onlyFailing || withCount ? this.#add(await this.#read('count', { search })) : undefined;
     // No process knows that a task runs nowhere, so finding one takes all of their lists.
     const needsAll = onlyFailing && (counts?.nowhere ?? 1) > 0;
     const wanted = pageLimit(limit);
@@ -109,9 +108,10 @@ export class SetReader {
       tasks.length > wanted
         ? { tasks: tasks.slice(0, wanted), nextKey: (tasks[wanted - 1] as Row).key }
         : { tasks, nextKey };
-    if (!isFiltered) return page;
+    if (!withCount) return page;
     if (key === '' && nextKey === '') return { ...page, count: tasks.length };
     if (counts !== undefined) return { ...page, count: onlyFailing ? counts.failing + counts.nowhere : counts.tasks };
+    if (performance.now() >= this.#scanUntil) return page;
     let count = 0;
     const unread = await this.#scan({ search, key: '' }, (rows) => {
       count += rows.filter(matches).length;
