@@ -179,10 +179,10 @@ export const TIMING_STORIES: readonly Scenario[] = [
     name: 'a change is rejected if it is invalid',
     options: { nonVoters: 1, isTimingAdaptive: true },
     play: (simulation) => {
-      form(simulation);
+      formAdaptive(simulation);
       assert.match(setTiming(simulation, { leaseMs: 100 }), /^the lease must be .* from 300ms to 60s, not 100ms$/);
-      assert.match(setTiming(simulation, { heartbeatMs: 100 }), /at least five times the heartbeat interval/);
-      assert.match(setTiming(simulation, { electionMs: 1_000 }), /must not exceed the lease/);
+      assert.match(setTiming(simulation, { heartbeatMs: 201 }), /at least five times the heartbeat interval/);
+      assert.match(setTiming(simulation, { electionMs: 2_701 }), /must not exceed the lease/);
       return mustUseLease(simulation, 2_700, 10_000);
     },
   },

@@ -197,6 +197,16 @@ const INCIDENTS: readonly Scenario[] = [
     ...VOTER_DOWN,
     cause: (cluster) => cluster.stop(3, 'SIGTERM'),
     later: [
+      { grade: 'critical', alerts: ['NoLeader'], says: /No quorum/, cause: (cluster) => cluster.stop(2, 'SIGTERM') },
+      { ...OK, cause: (cluster) => cluster.repair() },
+    ],
+  },
+  {
+    name: 'one voter stopped, and then a second, in a cluster that may shrink',
+    setup: { options: () => ({ minVoters: 1 }) },
+    ...VOTER_DOWN,
+    cause: (cluster) => cluster.stop(3, 'SIGTERM'),
+    later: [
       { ...NO_SPARE, cause: (cluster) => cluster.stop(2, 'SIGTERM') },
       { ...OK, cause: (cluster) => cluster.repair() },
     ],
