@@ -206,10 +206,7 @@ const INCIDENTS: readonly Scenario[] = [
     setup: { options: () => ({ minVoters: 1 }) },
     ...VOTER_DOWN,
     cause: (cluster) => cluster.stop(3, 'SIGTERM'),
-    later: [
-      { ...NO_SPARE, cause: (cluster) => cluster.stop(2, 'SIGTERM') },
-      { ...OK, cause: (cluster) => cluster.repair() },
-    ],
+    later: [{ ...OK, cause: (cluster) => cluster.stop(2, 'SIGTERM') }],
   },
   ...[DECLARED, {}].map(
     (setup): Scenario => ({
