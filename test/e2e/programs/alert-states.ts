@@ -24,7 +24,11 @@ const EXIT_CODES = { ok: 0, warning: 1, critical: 2 } as const;
 const GRADES = { fault: 'critical', warning: 'warning', notice: 'ok', healthy: 'ok' } as const;
 /** Each step lasts longer than nodes need to notice a problem. */
 const HOLD_MS = 15_000;
-const TIMEOUT_MS = 120_000 + 150_000 / Number(speedup);
+/**
+ * The nodes do not run faster. In a large store, the leader can take 60 s and two polls of 20 s to find a new queue, and
+ * then 60 s and another poll to call it stalled.
+ */
+const TIMEOUT_MS = 180_000 + 150_000 / Number(speedup);
 /** These count over ten minutes, which include earlier states. The replay covers them. */
 const TRENDS = /(Elections|Restarting)$/;
 
