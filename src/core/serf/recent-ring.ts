@@ -13,7 +13,7 @@ export type RememberResult = 'new' | 'seen' | 'tooOld';
 
 export interface RecentRingOptions<Item> {
   readonly times: number;
-  /** If the items take more than this in total, the oldest slots are dropped, and their times count as seen. */
+  /** If the items take more than this in total, the oldest slots are dropped, and their times are too old. */
   readonly bytesMax: number;
   readonly bytesOf: (item: Item) => number;
   /** Two items with the same Lamport time are the same if their keys are equal. */
@@ -31,6 +31,8 @@ export class RecentRing<Item> {
   /** The slots, indexed by Lamport time modulo the length of the array. */
   readonly #slots: (Slot<Item> | undefined)[];
   #minTime = 0;
+  /** The slots before this time have been dropped for lack of space. */
+  #keptFrom = 0;
   #bytes = 0;
 
   constructor(options: RecentRingOptions<Item>) {
@@ -47,7 +49,7 @@ export class RecentRing<Item> {
   remember(lamportTime: number, clock: number, item: Item): RememberResult {
     const { times, bytesMax, bytesOf, keyOf } = this.#options;
     if (lamportTime < this.#minTime) return 'seen';
-    if (clock > times && lamportTime < clock - times) return 'tooOld';
+    if (lamportTime < Math.max(this.#keptFrom, clock - times)) return 'tooOld';
     const at = lamportTime % times;
     if (this.#slots[at]?.lamportTime !== lamportTime) this.#drop(at);
     this.#slots[at] ??= { lamportTime, items: new Map() };
@@ -59,7 +61,7 @@ export class RecentRing<Item> {
     while (this.#bytes > bytesMax) {
       const oldest = this.#slots.reduce((time, slot) => Math.min(time, slot?.lamportTime ?? time), Infinity);
       this.#drop(oldest % times);
-      this.forgetBefore(oldest + 1);
+      this.#keptFrom = oldest + 1;
     }
     return 'new';
   }

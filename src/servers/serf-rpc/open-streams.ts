@@ -14,7 +14,7 @@ import type { RpcHost } from './rpc-host.ts';
 
 /** The maximum combined number of event streams and queries per client. */
 const OPEN_MAX = 64;
-/** The maximum number of pending incoming queries that are tracked per client. */
+/** The number of incoming queries that are tracked per client. Answered ones make way first, and then the oldest. */
 const PENDING_MAX = 1_024;
 /**
  * The queue size for query records, which must not be dropped. It is enough for an ack and a response from every member
@@ -175,7 +175,12 @@ export class OpenStreams {
         const id = this.#nextPendingId;
         this.#nextPendingId += 1;
         this.#removeExpiredQueries();
-        if (this.#pending.size < PENDING_MAX) this.#pending.set(id, { token, deadline, hasResponded: false });
+        this.#pending.set(id, { token, deadline, hasResponded: false });
+        if (this.#pending.size > PENDING_MAX) {
+          const all = [...this.#pending];
+          const [dropped = id] = all.find(([, { hasResponded }]) => hasResponded) ?? all[0] ?? [];
+          this.#pending.delete(dropped);
+        }
         return { kind: 'queryEvent', id, lamportTime, name, payload };
       }
       default:

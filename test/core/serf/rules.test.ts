@@ -324,7 +324,7 @@ describe('incoming user events', () => {
   it('are forgotten, oldest first, when they take too much space, but are not accepted again', () => {
     const ring = ringOf(5);
     for (const time of [1, 2, 3]) assert.equal(ring.remember(time, 4, 'ab'), 'new');
-    assert.equal(ring.remember(1, 4, 'ab'), 'seen');
+    assert.equal(ring.remember(1, 4, 'ab'), 'tooOld');
     assert.equal(ring.remember(6, 7, 'abc'), 'new');
     assert.deepEqual(
       ring.filled().map(({ lamportTime }) => lamportTime),

@@ -233,6 +233,30 @@ describe('the Serf agent RPC', { timeout: 60_000 }, () => {
     await client.until('the next answer', (values) => values.length === 13);
   });
 
+  it('accepts a response to each of thousands of queries whose deadlines have not passed', async () => {
+    const setup = await serve(undefined, () => Promise.resolve({ kind: 'done' }));
+    const client = new Client(setup);
+    client.send(HELLO, encode(2, 'stream', { Type: 'query' }));
+    await client.until('the stream is open', (values) => values.length === 2);
+    const query = { kind: 'queryAsked', lamportTime: 4, name: 'q', source: 'n', payload: new Uint8Array(0) } as const;
+    const ask = (token: number): void => setup.handle.emit({ ...query, token, deadline: setup.handle.now() + 15_000 });
+    const errors = (): unknown[] => client.values.filter(({ Seq }) => Seq === 5).map((value) => value['Error']);
+    const respond = async (ids: readonly number[]): Promise<void> => {
+      const count = errors().length + ids.length;
+      client.send(...ids.map((ID) => encode(5, 'respond', { ID })));
+      await client.until('the responses are accepted', () => errors().length === count);
+    };
+    // The first query is answered last.
+    ask(1);
+    for (let from = 2; from < 2_002; from += 100) {
+      const ids = Array.from({ length: 100 }, (_, at) => from + at);
+      for (const id of ids) ask(id);
+      await respond(ids);
+    }
+    await respond([1]);
+    assert.deepEqual(errors(), Array(2_001).fill(''));
+  });
+
   it('19.2: streams a burst as one record like a Serf agent, including to clients that subscribed during the burst', async () => {
     const setup = await serve(undefined, undefined, { windowMs: 2_000, quietMs: 150 });
     const tell = (name: string, kind: 'memberJoined' | 'memberFailed'): void =>
