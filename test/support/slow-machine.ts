@@ -4,6 +4,7 @@ const CONDITIONS = [
   "this leader slows the cluster's timing",
   '.* so it hands leadership to',
   'writes to .* are stalling',
+  "this node's disk is slow",
 ];
 const WARNINGS = new RegExp(`^\\(node:\\d+\\) FunknodeWarning: (?:${CONDITIONS.join('|')}).*\\n?`, 'gmu');
 
