@@ -45,10 +45,17 @@ async function runStep(machine: Machine, cell: Cell, step: Step, block: Block): 
   // Use a subshell, because `set -e` ignores a failure in the middle of `a && b`.
   const outcome = await machine.run(`(\n${script}\n)`);
   const isPrinted =
-    step.prints === 'exactly' ? outcome.out === transcript.output : (step.prints?.test(outcome.out) ?? true);
+    step.prints === 'exactly'
+      ? withoutRevisions(outcome.out) === withoutRevisions(transcript.output)
+      : (step.prints?.test(outcome.out) ?? true);
   if (!(step.exitCodes ?? [0]).includes(outcome.code ?? -1) || !isPrinted)
     assert.fail(`${block.name}${isPrinted ? '' : ' prints something else'}:\n${await machine.report(script, outcome)}`);
   if (step.after !== undefined) await machine.succeed(step.after);
+}
+
+/** A new cluster derives its first revision from the clock. */
+function withoutRevisions(output: string): string {
+  return output.replace(/^Revision \d+$/gmu, 'Revision N');
 }
 
 /** Applies the step's replacements. */
