@@ -32,11 +32,7 @@ install_gate_peers() {
 }
 
 install_packages() {
-  if npm ci --help 2>/dev/null | grep -q -- --strict-allow-scripts; then
-    npm ci --strict-allow-scripts
-  else
-    npm ci
-  fi
+  npm ci --strict-allow-scripts
 }
 
 # A missing program fails its test instead of skipping it.

@@ -39,7 +39,7 @@ const OPTIONS = {
   write: false,
   platform: 'node',
   format: 'cjs',
-  target: 'node20.9',
+  target: 'node26',
   // Jest supports `import()` only with a flag.
   supported: { 'dynamic-import': false },
   metafile: true,

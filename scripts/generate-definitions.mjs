@@ -8,7 +8,7 @@ import { join, resolve } from 'node:path';
 import { loadSync } from '@grpc/proto-loader';
 import { protoPath } from 'grpc-health-check';
 import protobuf from 'protobufjs';
-import descriptor from 'protobufjs/ext/descriptor/index.js';
+import descriptor from 'protobufjs/ext/descriptor.js';
 
 /** The files that define the management port's services. Reflection lists the services in this order. */
 const MANAGEMENT_FILES = [

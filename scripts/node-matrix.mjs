@@ -1,9 +1,9 @@
 /**
- * Runs the built tests on other versions of Node.js: `npm run test:matrix`, or `npm run test:matrix -- 24
- * /opt/node26/bin/node wire raft`.
+ * Runs the built tests on other versions of Node.js: `npm run test:matrix`, or `npm run test:matrix -- 26.8.1
+ * /opt/node/bin/node wire raft`.
  *
- * A number is a major version, which is installed from the npm package `node` into a temporary directory. A path is an
- * existing Node.js binary. Any other argument filters the tests by path. The default versions are 22, 24 and 26.
+ * A number is a version, which is installed from the npm package `node` into a temporary directory. A path is an
+ * existing Node.js binary. Any other argument filters the tests by path. The default is the oldest supported version.
  * Each runs all test files, which takes as long as the soak, unless `FUNKNODE_TESTS` selects `quick` or `gate`.
  *
  * The script exits with 1 if any run fails. All versions, including the one that runs the script, must also produce the
@@ -17,7 +17,7 @@ import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const words = process.argv.slice(2);
-const isVersion = (word) => /^\d+$/.test(word);
+const isVersion = (word) => /^\d+(?:\.\d+){0,2}$/.test(word);
 const isPath = (word) => word.includes('/') && statSync(word, { throwIfNoEntry: false })?.isFile() === true;
 const wanted = words.filter((word) => isVersion(word) || isPath(word));
 const parts = words.filter((word) => !isVersion(word) && !isPath(word));
@@ -26,7 +26,7 @@ const scratch = mkdtempSync(join(tmpdir(), 'funknode-matrix-'));
 chmodSync(scratch, 0o755);
 
 /**
- * Installs a major version and returns its binary, which the package provides as an optional dependency for this
+ * Installs a version and returns its binary, which the package provides as an optional dependency for this
  * machine's architecture.
  */
 function fetched(version) {
@@ -70,7 +70,7 @@ function areHistoriesEqual(binaries) {
 }
 
 try {
-  const versions = wanted.length === 0 ? ['22', '24', '26'] : wanted;
+  const versions = wanted.length === 0 ? ['26.0.0'] : wanted;
   const binaries = versions.map((word) => (isPath(word) ? word : fetched(word)));
   const isSame = areHistoriesEqual([process.execPath, ...binaries]);
   const results = binaries.map(run);

@@ -47,15 +47,6 @@ describe('package-lock.json', () => {
     );
   });
 
-  it('has no package that requires a later Node.js than 20, about which npm would warn', () => {
-    const startsAfter20 = (range: string): boolean => Number(/\d+/.exec(range)?.[0]) > 20;
-    const tooNew = locked.filter(([, { engines }]) => engines?.node?.split('||').every(startsAfter20) === true);
-    assert.deepEqual(
-      tooNew.map(([path]) => path),
-      [],
-    );
-  });
-
   it('has an allowScripts entry for every package with an install script', () => {
     const undecided = locked
       .filter(([, entry]) => entry.hasInstallScript === true)

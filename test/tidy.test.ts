@@ -111,7 +111,6 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   yaml: ['cmd'],
   pino: ['cmd'],
   'pino-pretty': ['cmd'],
-  picocolors: ['cmd', 'examples', 'bench'],
   'cli-table3': ['cmd', 'examples'],
   'cli-progress': ['examples'],
   express: ['examples'],

@@ -19,7 +19,7 @@ jobs:
         part: [1/4, 2/4, 3/4, 4/4]
     # The tests use Debian 12's packages as peers, and create network and mount namespaces.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4

@@ -84,7 +84,7 @@ export class Etcd {
 
 /** Waits until all servers of the etcd API respond and one of them is the leader, and returns its index. */
 export async function findLeader(addresses: readonly string[], tls?: ConnectionOptions): Promise<number> {
-  for (const end = performance.now() + ELECTION_WAIT_MS; performance.now() < end; ) {
+  for (const end = performance.now() + ELECTION_WAIT_MS; performance.now() < end;) {
     await sleep(POLL_MS);
     const answers = await Promise.all(addresses.map((address) => isLeader(address, tls)));
     if (!answers.includes(undefined) && answers.includes(true)) return answers.indexOf(true);

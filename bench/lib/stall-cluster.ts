@@ -79,7 +79,7 @@ export class MessageCounter implements Received {
   }
 
   add(piece: Buffer): void {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const part = piece.subarray(at, at + this.#size - this.#read);
       if (this.#read < HEAD_BYTES) this.#start = Buffer.concat([this.#start, part.subarray(0, HEAD_BYTES)]);
       this.#read += part.length;

@@ -1,7 +1,5 @@
 /** Enables colored output on a terminal. `NO_COLOR` and `TERM=dumb` disable it, and `FORCE_COLOR` forces it. */
-import pc from 'picocolors';
-
-type Colors = ReturnType<typeof pc.createColors>;
+import { type InspectColor, styleText } from 'node:util';
 
 function isColored(env: NodeJS.ProcessEnv, isTerminal: boolean): boolean {
   if ((env['NO_COLOR'] ?? '') !== '') return false;
@@ -9,4 +7,8 @@ function isColored(env: NodeJS.ProcessEnv, isTerminal: boolean): boolean {
   return isTerminal && env['TERM'] !== 'dumb';
 }
 
-export const colors: Colors = pc.createColors(isColored(process.env, process.stdout.isTTY === true));
+const IS_COLORED: boolean = isColored(process.env, process.stdout.isTTY === true);
+
+export function styled(style: InspectColor | readonly InspectColor[], text: string): string {
+  return IS_COLORED ? styleText(style, text, { validateStream: false }) : text;
+}

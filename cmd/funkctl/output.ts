@@ -1,7 +1,7 @@
 /** Prints results to stdout as lines, tables or JSON. Control characters are escaped in every format. */
 import Table from 'cli-table3';
 import { printable } from '../../src/model/text/printed-text.ts';
-import { colors } from './colors.ts';
+import { styled } from './colors.ts';
 
 export { printJson, printLine, printNotice } from '../terminal.ts';
 export { printable };
@@ -35,7 +35,7 @@ export function printPairs(pairs: readonly (readonly [string, string])[]): void 
 }
 
 function formatCell(cell: Cell): string {
-  return typeof cell === 'string' ? printable(cell) : colors[cell.color](printable(cell.text));
+  return typeof cell === 'string' ? printable(cell) : styled(cell.color, printable(cell.text));
 }
 
 const EDGES = [

@@ -6,7 +6,7 @@ import type { Severity } from '../../src/model/health/finding.ts';
 import { type ClusterFacts, FAILURE_CONFIRMATION_MS, spareVoters } from '../../src/model/health/cluster-facts.ts';
 import { diagnoseCluster } from '../../src/model/health/verdict.ts';
 import { clusterFacts, listedMember } from './cluster-facts.ts';
-import { colors } from './colors.ts';
+import { styled } from './colors.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
 import { memberState } from './commands/members.ts';
 import { withHostColumn } from './host-names.ts';
@@ -21,10 +21,10 @@ const EVENT_ROWS = 6;
 const BAR_MAX = 20;
 
 const MARKS: Readonly<Record<Severity, string>> = {
-  fault: colors.red(colors.bold('Critical')),
-  warning: colors.yellow(colors.bold('Warning')),
-  notice: colors.cyan(colors.bold('Note')),
-  healthy: colors.green(colors.bold('Healthy')),
+  fault: styled(['red', 'bold'], 'Critical'),
+  warning: styled(['yellow', 'bold'], 'Warning'),
+  notice: styled(['cyan', 'bold'], 'Note'),
+  healthy: styled(['green', 'bold'], 'Healthy'),
 };
 
 /** The state of the cluster as reported by the watched node. */
@@ -118,8 +118,8 @@ export class TopState {
     const age = formatDuration(at - this.#lastChangeAt);
     const names = new NodeNames(facts.members);
     const head = [
-      `${colors.bold(printable(status.clusterName))}, as ${printable(names.nameOf(facts.node))} sees it, ${clockText(at)}`,
-      ...(problem === undefined ? [] : [colors.red(`This data is ${age} old: ${printable(problem)}`)]),
+      `${styled('bold', printable(status.clusterName))}, as ${printable(names.nameOf(facts.node))} sees it, ${clockText(at)}`,
+      ...(problem === undefined ? [] : [styled('red', `This data is ${age} old: ${printable(problem)}`)]),
       '',
       ...findingLines(facts, columns),
       '',
@@ -164,8 +164,8 @@ export class TopState {
         .join('  ')
         .slice(0, columns - 1)
         .trimEnd();
-      if (members[at - 1]?.isDrained === true) return colors.yellow(line);
-      return row[2] === 'alive' || row[2] === 'STATE' ? line : colors.red(line);
+      if (members[at - 1]?.isDrained === true) return styled('yellow', line);
+      return row[2] === 'alive' || row[2] === 'STATE' ? line : styled('red', line);
     });
     return members.length > available ? [...lines, `and ${members.length - available} more`] : lines;
   }

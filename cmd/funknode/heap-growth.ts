@@ -4,7 +4,7 @@
  * large for the heap of a node with thousands of clients, because a collection's pause grows with the garbage that it
  * frees. An idle node with a small heap keeps V8's default, which uses less memory.
  */
-import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 const FLAG = '--heap-growing-percent';
@@ -60,6 +60,6 @@ export function createBusyDetector(): (at: number) => boolean {
   };
 }
 
-function isFull({ detail }: PerformanceEntry & { readonly detail?: unknown }): boolean {
-  return (detail as NodeGCPerformanceDetail | undefined)?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
+function isFull({ detail }: PerformanceEntry & { readonly detail?: { readonly kind: number } }): boolean {
+  return detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }

@@ -71,7 +71,7 @@ async function createObject(
   { name, json, signal }: { readonly name: string; readonly json: string; readonly signal: AbortSignal },
 ): Promise<void> {
   const object = `object ${name.slice(0, NAME_CHARS_LOGGED)}`;
-  for (let reported = ''; ; ) {
+  for (let reported = ''; ;) {
     try {
       const { succeeded } = await kv.compareAndSet(OBJECT_PREFIX + name, undefined, json, { signal });
       return log.say(

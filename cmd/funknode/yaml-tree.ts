@@ -34,8 +34,7 @@ export type YamlValue = YamlScalar | YamlList | YamlMap;
 
 /** One document in a file. Each problem and warning starts with its position. */
 export type YamlDocument =
-  | { readonly root: YamlValue; readonly warnings: readonly string[] }
-  | { readonly problems: readonly string[] };
+  { readonly root: YamlValue; readonly warnings: readonly string[] } | { readonly problems: readonly string[] };
 
 const DEPTH_MAX = 100;
 /** The maximum number of characters that aliases may add, so that a small file cannot expand to gigabytes. */

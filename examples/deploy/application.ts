@@ -1,6 +1,6 @@
 /**
  * An HTTP service that embeds a node, for kubernetes-application.yaml. Any pod accepts `/users/ID`, and the pod that
- * owns the user serves the request. Node.js 22.18 and later run this file as it is.
+ * owns the user serves the request. Node.js runs this file as it is.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';

@@ -17,7 +17,7 @@ export async function readEntityPages(
   { after = '', limit = Number.POSITIVE_INFINITY }: { readonly after?: string; readonly limit?: number | undefined },
 ): Promise<EntityRecord[]> {
   const all: EntityRecord[] = [];
-  for (let from = after; ; ) {
+  for (let from = after; ;) {
     const wanted = Math.min(ENTITY_LIST_MAX, limit - all.length);
     const { records, next } = await readPage(from, wanted);
     all.push(...records);

@@ -83,7 +83,7 @@ class Search {
 
   async scan(prefix: string): Promise<void> {
     let query = { ...under(prefix), limit: PAGE_KEYS, keysOnly: true };
-    for (let pagesLeft = PAGES_MAX; pagesLeft > 0; ) {
+    for (let pagesLeft = PAGES_MAX; pagesLeft > 0;) {
       const { kvs } = await this.#read(query);
       const known = this.jobs.size;
       const found = kvs.map((kv) => this.#add(kv));

@@ -137,7 +137,7 @@ async function* listRecords<Config, State>(
   from: string | undefined,
 ): AsyncGenerator<TaskRecord<Config, State>> {
   const byBytes = (a: string, b: string): number => compareBytes(Buffer.from(a), Buffer.from(b));
-  for (let after = from; ; ) {
+  for (let after = from; ;) {
     const readPage = async (part: string): Promise<{ texts: Map<string, string>; last: string[] }> => {
       const base = `${prefix}${part}/`;
       const range = { key: after === undefined ? base : `${base}${after}\0`, end: `${prefix}${part}0` };

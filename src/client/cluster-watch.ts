@@ -109,7 +109,7 @@ export class ClusterWatch implements ClusterSource {
   #state: ClusterState | undefined;
   #running: Promise<void> | undefined;
   #isClosed = false;
-  /** Aborts the current watch. AbortSignal.any is avoided because it leaks on Node.js 20. */
+  /** Aborts the current watch. */
   #watchAborter: AbortController | undefined;
   #watched: string | undefined;
   #lastError: Error | undefined;

@@ -113,7 +113,7 @@ export class Admission {
   async #apply(): Promise<boolean> {
     const { node, database, classes, wall } = this.#runtime;
     const own = { database: (await database?.identify()) ?? '', classes: classes.manifest(), node: node.id };
-    for (const key = this.#key(); ; ) {
+    for (const key = this.#key(); ;) {
       const found = await node.kv.get(key);
       const record = found && (JSON.parse(found.text) as ApplicationRecord);
       const isSameStore = record?.database === own.database;

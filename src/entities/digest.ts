@@ -8,6 +8,5 @@ export function digest(text: string): string {
 
 /** Returns a hash for comparisons within this process. It is faster than `digest`, but is not printable. */
 export function fingerprint(text: string): string {
-  // Node.js has had this function since 20.12.
-  return typeof crypto.hash === 'function' ? crypto.hash('sha256', text, 'binary') : digest(text);
+  return crypto.hash('sha256', text, 'binary');
 }

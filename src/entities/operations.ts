@@ -63,7 +63,7 @@ async function list(
 ): Promise<EntityPage> {
   const store = runtime.database ?? runtime.clusterStore;
   const records: EntityRecord[] = [];
-  for (let last = after; records.length < limit; ) {
+  for (let last = after; records.length < limit;) {
     const page = await store.list(className, last, PAGE_SIZE);
     for (const [entity, row] of page) {
       if (row.state !== '') records.push(toRecord(runtime, entity, row));
@@ -82,7 +82,7 @@ async function listFailingAlarms(
   const { store } = runtime;
   const now = Math.ceil(runtime.wall());
   const records: EntityRecord[] = [];
-  for (let last = after === '' ? undefined : parsePosition(after); ; ) {
+  for (let last = after === '' ? undefined : parsePosition(after); ;) {
     const page = await store.due(now, last, PAGE_SIZE);
     const rows = await Promise.all(page.map(({ entity }) => store.read(entity)));
     for (const [at, { dueAt, entity }] of page.entries()) {

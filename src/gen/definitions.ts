@@ -20,11 +20,13 @@ export const DEFINITIONS: object = {
      "fields": {
       "logIndex": {
        "type": "int64",
-       "id": 1
+       "id": 1,
+       "protoName": "log_index"
       },
       "nodeId": {
        "type": "string",
-       "id": 2
+       "id": 2,
+       "protoName": "node_id"
       }
      }
     },
@@ -36,7 +38,8 @@ export const DEFINITIONS: object = {
       },
       "currentIndex": {
        "type": "int64",
-       "id": 2
+       "id": 2,
+       "protoName": "current_index"
       }
      }
     },
@@ -44,7 +47,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "shardMapLogIndex": {
        "type": "int64",
-       "id": 1
+       "id": 1,
+       "protoName": "shard_map_log_index"
       },
       "nodes": {
        "rule": "repeated",
@@ -100,7 +104,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "errorCode": {
        "type": "Code",
-       "id": 1
+       "id": 1,
+       "protoName": "error_code"
       },
       "message": {
        "type": "string",
@@ -127,39 +132,48 @@ export const DEFINITIONS: object = {
      "fields": {
       "localNodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "local_node_id"
       },
       "leaderNodeId": {
        "type": "string",
-       "id": 2
+       "id": 2,
+       "protoName": "leader_node_id"
       },
       "raftNodeCount": {
        "type": "int32",
-       "id": 3
+       "id": 3,
+       "protoName": "raft_node_count"
       },
       "serfNodeCount": {
        "type": "int32",
-       "id": 4
+       "id": 4,
+       "protoName": "serf_node_count"
       },
       "localRole": {
        "type": "string",
-       "id": 5
+       "id": 5,
+       "protoName": "local_role"
       },
       "localState": {
        "type": "string",
-       "id": 6
+       "id": 6,
+       "protoName": "local_state"
       },
       "clusterName": {
        "type": "string",
-       "id": 7
+       "id": 7,
+       "protoName": "cluster_name"
       },
       "shardCount": {
        "type": "int32",
-       "id": 8
+       "id": 8,
+       "protoName": "shard_count"
       },
       "shardWeight": {
        "type": "int32",
-       "id": 9
+       "id": 9,
+       "protoName": "shard_weight"
       },
       "error": {
        "type": "Error",
@@ -171,7 +185,8 @@ export const DEFINITIONS: object = {
       },
       "yourIp": {
        "type": "string",
-       "id": 12
+       "id": 12,
+       "protoName": "your_ip"
       }
      }
     },
@@ -182,15 +197,18 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "raftState": {
        "type": "string",
-       "id": 2
+       "id": 2,
+       "protoName": "raft_state"
       },
       "serfState": {
        "type": "string",
-       "id": 3
+       "id": 3,
+       "protoName": "serf_state"
       },
       "leader": {
        "type": "bool",
@@ -202,11 +220,13 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "leaderId": {
        "type": "string",
-       "id": 2
+       "id": 2,
+       "protoName": "leader_id"
       },
       "nodes": {
        "rule": "repeated",
@@ -223,7 +243,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       }
      }
     },
@@ -231,7 +252,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "error": {
        "type": "Error",
@@ -243,7 +265,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       }
      }
     },
@@ -251,7 +274,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "error": {
        "type": "Error",
@@ -266,7 +290,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "error": {
        "type": "Error",
@@ -281,15 +306,18 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "shardCount": {
        "type": "int32",
-       "id": 2
+       "id": 2,
+       "protoName": "shard_count"
       },
       "shardWeight": {
        "type": "int32",
-       "id": 3
+       "id": 3,
+       "protoName": "shard_weight"
       }
      }
     },
@@ -297,7 +325,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "error": {
        "type": "Error",
@@ -310,11 +339,13 @@ export const DEFINITIONS: object = {
       },
       "totalShards": {
        "type": "int32",
-       "id": 4
+       "id": 4,
+       "protoName": "total_shards"
       },
       "totalWeight": {
        "type": "int32",
-       "id": 5
+       "id": 5,
+       "protoName": "total_weight"
       }
      }
     },
@@ -322,7 +353,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "endpointName": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "endpoint_name"
       }
      }
     },
@@ -330,7 +362,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "name": {
        "type": "string",
@@ -338,7 +371,8 @@ export const DEFINITIONS: object = {
       },
       "hostPort": {
        "type": "string",
-       "id": 3
+       "id": 3,
+       "protoName": "host_port"
       }
      }
     },
@@ -346,7 +380,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "error": {
        "type": "Error",
@@ -366,7 +401,8 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "string",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "error": {
        "type": "Error",
@@ -390,15 +426,18 @@ export const DEFINITIONS: object = {
      "fields": {
       "nodeId": {
        "type": "int32",
-       "id": 1
+       "id": 1,
+       "protoName": "node_id"
       },
       "nodeName": {
        "type": "string",
-       "id": 2
+       "id": 2,
+       "protoName": "node_name"
       },
       "workerId": {
        "type": "int32",
-       "id": 3
+       "id": 3,
+       "protoName": "worker_id"
       }
      }
     },
@@ -414,7 +453,8 @@ export const DEFINITIONS: object = {
       },
       "nodeId": {
        "type": "int32",
-       "id": 3
+       "id": 3,
+       "protoName": "node_id"
       }
      }
     },
@@ -483,11 +523,13 @@ export const DEFINITIONS: object = {
         },
         "createRevision": {
          "type": "uint64",
-         "id": 2
+         "id": 2,
+         "protoName": "create_revision"
         },
         "modRevision": {
          "type": "uint64",
-         "id": 3
+         "id": 3,
+         "protoName": "mod_revision"
         },
         "version": {
          "type": "uint64",
@@ -511,7 +553,8 @@ export const DEFINITIONS: object = {
         },
         "ackedBelow": {
          "type": "uint64",
-         "id": 3
+         "id": 3,
+         "protoName": "acked_below"
         },
         "after": {
          "rule": "repeated",
@@ -540,7 +583,8 @@ export const DEFINITIONS: object = {
         },
         "rangeEnd": {
          "type": "bytes",
-         "id": 2
+         "id": 2,
+         "protoName": "range_end"
         },
         "limit": {
          "type": "uint64",
@@ -548,11 +592,13 @@ export const DEFINITIONS: object = {
         },
         "keysOnly": {
          "type": "bool",
-         "id": 4
+         "id": 4,
+         "protoName": "keys_only"
         },
         "countOnly": {
          "type": "bool",
-         "id": 5
+         "id": 5,
+         "protoName": "count_only"
         },
         "stale": {
          "type": "bool",
@@ -593,7 +639,8 @@ export const DEFINITIONS: object = {
         },
         "prevKv": {
          "type": "bool",
-         "id": 3
+         "id": 3,
+         "protoName": "prev_kv"
         },
         "mark": {
          "type": "KvMark",
@@ -609,7 +656,8 @@ export const DEFINITIONS: object = {
         },
         "prevKv": {
          "type": "KvPair",
-         "id": 2
+         "id": 2,
+         "protoName": "prev_kv"
         }
        }
       },
@@ -621,11 +669,13 @@ export const DEFINITIONS: object = {
         },
         "rangeEnd": {
          "type": "bytes",
-         "id": 2
+         "id": 2,
+         "protoName": "range_end"
         },
         "prevKv": {
          "type": "bool",
-         "id": 3
+         "id": 3,
+         "protoName": "prev_kv"
         },
         "mark": {
          "type": "KvMark",
@@ -646,7 +696,8 @@ export const DEFINITIONS: object = {
         "prevKvs": {
          "rule": "repeated",
          "type": "KvPair",
-         "id": 3
+         "id": 3,
+         "protoName": "prev_kvs"
         }
        }
       },
@@ -822,15 +873,18 @@ export const DEFINITIONS: object = {
         },
         "openSession": {
          "type": "KvOpenSessionRequest",
-         "id": 6
+         "id": 6,
+         "protoName": "open_session"
         },
         "closeSession": {
          "type": "KvCloseSessionRequest",
-         "id": 7
+         "id": 7,
+         "protoName": "close_session"
         },
         "leaderWaitMs": {
          "type": "uint32",
-         "id": 8
+         "id": 8,
+         "protoName": "leader_wait_ms"
         }
        }
       },
@@ -871,11 +925,13 @@ export const DEFINITIONS: object = {
         },
         "openSession": {
          "type": "KvOpenSessionResponse",
-         "id": 6
+         "id": 6,
+         "protoName": "open_session"
         },
         "closeSession": {
          "type": "KvCloseSessionResponse",
-         "id": 7
+         "id": 7,
+         "protoName": "close_session"
         },
         "error": {
          "type": "KvError",
@@ -913,7 +969,8 @@ export const DEFINITIONS: object = {
         },
         "keepsOrder": {
          "type": "bool",
-         "id": 2
+         "id": 2,
+         "protoName": "keeps_order"
         }
        }
       },
@@ -1032,7 +1089,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "stamp": {
          "type": "string",
@@ -1048,15 +1106,18 @@ export const DEFINITIONS: object = {
         },
         "clusterName": {
          "type": "string",
-         "id": 5
+         "id": 5,
+         "protoName": "cluster_name"
         },
         "clusterId": {
          "type": "string",
-         "id": 6
+         "id": 6,
+         "protoName": "cluster_id"
         },
         "createdMs": {
          "type": "int64",
-         "id": 7
+         "id": 7,
+         "protoName": "created_ms"
         },
         "state": {
          "type": "string",
@@ -1064,7 +1125,8 @@ export const DEFINITIONS: object = {
         },
         "stateForMs": {
          "type": "int64",
-         "id": 9
+         "id": 9,
+         "protoName": "state_for_ms"
         },
         "role": {
          "type": "string",
@@ -1076,47 +1138,58 @@ export const DEFINITIONS: object = {
         },
         "leaderId": {
          "type": "string",
-         "id": 12
+         "id": 12,
+         "protoName": "leader_id"
         },
         "commitIndex": {
          "type": "uint64",
-         "id": 13
+         "id": 13,
+         "protoName": "commit_index"
         },
         "appliedIndex": {
          "type": "uint64",
-         "id": 14
+         "id": 14,
+         "protoName": "applied_index"
         },
         "voterCount": {
          "type": "uint32",
-         "id": 15
+         "id": 15,
+         "protoName": "voter_count"
         },
         "learnerCount": {
          "type": "uint32",
-         "id": 16
+         "id": 16,
+         "protoName": "learner_count"
         },
         "memberCount": {
          "type": "uint32",
-         "id": 17
+         "id": 17,
+         "protoName": "member_count"
         },
         "mapVersion": {
          "type": "uint64",
-         "id": 18
+         "id": 18,
+         "protoName": "map_version"
         },
         "pendingVersion": {
          "type": "uint64",
-         "id": 19
+         "id": 19,
+         "protoName": "pending_version"
         },
         "shardCount": {
          "type": "uint32",
-         "id": 20
+         "id": 20,
+         "protoName": "shard_count"
         },
         "shardsOwned": {
          "type": "uint32",
-         "id": 21
+         "id": 21,
+         "protoName": "shards_owned"
         },
         "holdsLease": {
          "type": "bool",
-         "id": 22
+         "id": 22,
+         "protoName": "holds_lease"
         },
         "waiting": {
          "type": "Waiting",
@@ -1137,11 +1210,13 @@ export const DEFINITIONS: object = {
         },
         "restartPermit": {
          "type": "RestartPermit",
-         "id": 30
+         "id": 30,
+         "protoName": "restart_permit"
         },
         "votersDown": {
          "type": "uint32",
-         "id": 31
+         "id": 31,
+         "protoName": "voters_down"
         },
         "features": {
          "rule": "repeated",
@@ -1150,11 +1225,13 @@ export const DEFINITIONS: object = {
         },
         "certificateEndsInMs": {
          "type": "int64",
-         "id": 33
+         "id": 33,
+         "protoName": "certificate_ends_in_ms"
         },
         "certificateIsOverdue": {
          "type": "bool",
-         "id": 34
+         "id": 34,
+         "protoName": "certificate_is_overdue"
         },
         "securing": {
          "type": "Securing",
@@ -1162,12 +1239,14 @@ export const DEFINITIONS: object = {
         },
         "authorityPhase": {
          "type": "string",
-         "id": 36
+         "id": 36,
+         "protoName": "authority_phase"
         },
         "authorityWaitingFor": {
          "rule": "repeated",
          "type": "string",
-         "id": 37
+         "id": 37,
+         "protoName": "authority_waiting_for"
         },
         "pauses": {
          "rule": "repeated",
@@ -1180,32 +1259,39 @@ export const DEFINITIONS: object = {
         },
         "loopDelayMs": {
          "type": "double",
-         "id": 40
+         "id": 40,
+         "protoName": "loop_delay_ms"
         },
         "nowMs": {
          "type": "int64",
-         "id": 41
+         "id": 41,
+         "protoName": "now_ms"
         },
         "isRemoved": {
          "type": "bool",
-         "id": 42
+         "id": 42,
+         "protoName": "is_removed"
         },
         "minVoters": {
          "type": "uint32",
-         "id": 43
+         "id": 43,
+         "protoName": "min_voters"
         },
         "shrunkFrom": {
          "type": "uint32",
-         "id": 44
+         "id": 44,
+         "protoName": "shrunk_from"
         },
         "isDrained": {
          "type": "bool",
-         "id": 45
+         "id": 45,
+         "protoName": "is_drained"
         },
         "drainedNodes": {
          "rule": "repeated",
          "type": "string",
-         "id": 46
+         "id": 46,
+         "protoName": "drained_nodes"
         },
         "timing": {
          "type": "ClusterTiming",
@@ -1218,19 +1304,23 @@ export const DEFINITIONS: object = {
         },
         "certificateLifetimeMs": {
          "type": "uint64",
-         "id": 51
+         "id": 51,
+         "protoName": "certificate_lifetime_ms"
         },
         "expiringCa": {
          "type": "string",
-         "id": 52
+         "id": 52,
+         "protoName": "expiring_ca"
         },
         "isBesideOriginal": {
          "type": "bool",
-         "id": 53
+         "id": 53,
+         "protoName": "is_beside_original"
         },
         "stoppedClusterId": {
          "type": "string",
-         "id": 54
+         "id": 54,
+         "protoName": "stopped_cluster_id"
         }
        }
       },
@@ -1238,23 +1328,28 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaseMs": {
          "type": "uint32",
-         "id": 1
+         "id": 1,
+         "protoName": "lease_ms"
         },
         "heartbeatMs": {
          "type": "uint32",
-         "id": 2
+         "id": 2,
+         "protoName": "heartbeat_ms"
         },
         "electionMs": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "election_ms"
         },
         "clockDrift": {
          "type": "double",
-         "id": 4
+         "id": 4,
+         "protoName": "clock_drift"
         },
         "isAdaptive": {
          "type": "bool",
-         "id": 5
+         "id": 5,
+         "protoName": "is_adaptive"
         },
         "cause": {
          "type": "string",
@@ -1262,7 +1357,8 @@ export const DEFINITIONS: object = {
         },
         "changedMs": {
          "type": "int64",
-         "id": 7
+         "id": 7,
+         "protoName": "changed_ms"
         }
        }
       },
@@ -1271,7 +1367,8 @@ export const DEFINITIONS: object = {
         "notReady": {
          "rule": "repeated",
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "not_ready"
         }
        }
       },
@@ -1299,7 +1396,8 @@ export const DEFINITIONS: object = {
         },
         "isOn": {
          "type": "bool",
-         "id": 3
+         "id": 3,
+         "protoName": "is_on"
         },
         "lagging": {
          "rule": "repeated",
@@ -1321,7 +1419,8 @@ export const DEFINITIONS: object = {
         },
         "forMs": {
          "type": "int64",
-         "id": 3
+         "id": 3,
+         "protoName": "for_ms"
         },
         "advice": {
          "type": "string",
@@ -1349,11 +1448,13 @@ export const DEFINITIONS: object = {
         },
         "serfState": {
          "type": "string",
-         "id": 4
+         "id": 4,
+         "protoName": "serf_state"
         },
         "raftState": {
          "type": "string",
-         "id": 5
+         "id": 5,
+         "protoName": "raft_state"
         },
         "address": {
          "type": "string",
@@ -1361,15 +1462,18 @@ export const DEFINITIONS: object = {
         },
         "memberId": {
          "type": "string",
-         "id": 7
+         "id": 7,
+         "protoName": "member_id"
         },
         "ageMs": {
          "type": "int64",
-         "id": 8
+         "id": 8,
+         "protoName": "age_ms"
         },
         "heardMsAgo": {
          "type": "int64",
-         "id": 9
+         "id": 9,
+         "protoName": "heard_ms_ago"
         },
         "tags": {
          "rule": "repeated",
@@ -1378,19 +1482,23 @@ export const DEFINITIONS: object = {
         },
         "managementAddress": {
          "type": "string",
-         "id": 11
+         "id": 11,
+         "protoName": "management_address"
         },
         "tagsIncomplete": {
          "type": "bool",
-         "id": 12
+         "id": 12,
+         "protoName": "tags_incomplete"
         },
         "isRemoved": {
          "type": "bool",
-         "id": 13
+         "id": 13,
+         "protoName": "is_removed"
         },
         "isDrained": {
          "type": "bool",
-         "id": 14
+         "id": 14,
+         "protoName": "is_drained"
         }
        }
       },
@@ -1407,7 +1515,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "boot": {
          "type": "uint64",
@@ -1415,11 +1524,13 @@ export const DEFINITIONS: object = {
         },
         "workerId": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "worker_id"
         },
         "shardCount": {
          "type": "uint32",
-         "id": 4
+         "id": 4,
+         "protoName": "shard_count"
         }
        }
       },
@@ -1431,11 +1542,13 @@ export const DEFINITIONS: object = {
         },
         "committedAt": {
          "type": "uint64",
-         "id": 2
+         "id": 2,
+         "protoName": "committed_at"
         },
         "shardCount": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "shard_count"
         },
         "owners": {
          "rule": "repeated",
@@ -1445,7 +1558,8 @@ export const DEFINITIONS: object = {
         "ownerOf": {
          "rule": "repeated",
          "type": "uint32",
-         "id": 5
+         "id": 5,
+         "protoName": "owner_of"
         },
         "epochs": {
          "rule": "repeated",
@@ -1454,7 +1568,8 @@ export const DEFINITIONS: object = {
         },
         "nextShardCount": {
          "type": "uint32",
-         "id": 7
+         "id": 7,
+         "protoName": "next_shard_count"
         },
         "standbys": {
          "rule": "repeated",
@@ -1467,7 +1582,8 @@ export const DEFINITIONS: object = {
         },
         "shardHash": {
          "type": "string",
-         "id": 10
+         "id": 10,
+         "protoName": "shard_hash"
         }
        }
       },
@@ -1476,7 +1592,8 @@ export const DEFINITIONS: object = {
         "ownerOf": {
          "rule": "repeated",
          "type": "uint32",
-         "id": 1
+         "id": 1,
+         "protoName": "owner_of"
         }
        }
       },
@@ -1484,7 +1601,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "sinceVersion": {
          "type": "uint64",
-         "id": 1
+         "id": 1,
+         "protoName": "since_version"
         },
         "version": {
          "type": "uint64",
@@ -1492,17 +1610,20 @@ export const DEFINITIONS: object = {
         },
         "committedAt": {
          "type": "uint64",
-         "id": 3
+         "id": 3,
+         "protoName": "committed_at"
         },
         "removedOwners": {
          "rule": "repeated",
          "type": "uint32",
-         "id": 4
+         "id": 4,
+         "protoName": "removed_owners"
         },
         "addedOwners": {
          "rule": "repeated",
          "type": "ShardOwner",
-         "id": 5
+         "id": 5,
+         "protoName": "added_owners"
         },
         "changes": {
          "rule": "repeated",
@@ -1512,7 +1633,8 @@ export const DEFINITIONS: object = {
         "standbyChanges": {
          "rule": "repeated",
          "type": "ShardChange",
-         "id": 7
+         "id": 7,
+         "protoName": "standby_changes"
         }
        }
       },
@@ -1554,11 +1676,13 @@ export const DEFINITIONS: object = {
        "fields": {
         "sinceVersion": {
          "type": "uint64",
-         "id": 1
+         "id": 1,
+         "protoName": "since_version"
         },
         "clusterId": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "cluster_id"
         },
         "deltas": {
          "type": "bool",
@@ -1601,11 +1725,13 @@ export const DEFINITIONS: object = {
         },
         "memberRemoved": {
          "type": "string",
-         "id": 4
+         "id": 4,
+         "protoName": "member_removed"
         },
         "shardMap": {
          "type": "ShardMap",
-         "id": 5
+         "id": 5,
+         "protoName": "shard_map"
         },
         "notice": {
          "type": "Notice",
@@ -1617,11 +1743,13 @@ export const DEFINITIONS: object = {
         },
         "shardMapDelta": {
          "type": "ShardMapDelta",
-         "id": 8
+         "id": 8,
+         "protoName": "shard_map_delta"
         },
         "shardSettings": {
          "type": "ShardSettings",
-         "id": 9
+         "id": 9,
+         "protoName": "shard_settings"
         }
        }
       },
@@ -1640,7 +1768,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "owned": {
          "type": "bool",
@@ -1672,7 +1801,8 @@ export const DEFINITIONS: object = {
         },
         "yourAddress": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "your_address"
         }
        }
       },
@@ -1697,11 +1827,13 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "leaderId": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "leader_id"
         },
         "members": {
          "rule": "repeated",
@@ -1718,7 +1850,8 @@ export const DEFINITIONS: object = {
         },
         "includeInactive": {
          "type": "bool",
-         "id": 2
+         "id": 2,
+         "protoName": "include_inactive"
         }
        }
       },
@@ -1726,7 +1859,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "service": {
          "type": "string",
@@ -1742,11 +1876,13 @@ export const DEFINITIONS: object = {
         },
         "aliasOf": {
          "type": "string",
-         "id": 5
+         "id": 5,
+         "protoName": "alias_of"
         },
         "serfState": {
          "type": "string",
-         "id": 6
+         "id": 6,
+         "protoName": "serf_state"
         },
         "health": {
          "type": "string",
@@ -1758,7 +1894,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "endpoints": {
          "rule": "repeated",
@@ -1771,7 +1908,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "ownersOnly": {
          "type": "bool",
-         "id": 1
+         "id": 1,
+         "protoName": "owners_only"
         },
         "packed": {
          "type": "bool",
@@ -1783,7 +1921,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "map": {
          "type": "ShardMap",
@@ -1791,7 +1930,8 @@ export const DEFINITIONS: object = {
         },
         "pendingVersion": {
          "type": "uint64",
-         "id": 3
+         "id": 3,
+         "protoName": "pending_version"
         },
         "settings": {
          "type": "ShardSettings",
@@ -1799,7 +1939,8 @@ export const DEFINITIONS: object = {
         },
         "mayBeStale": {
          "type": "bool",
-         "id": 5
+         "id": 5,
+         "protoName": "may_be_stale"
         }
        }
       },
@@ -1828,7 +1969,8 @@ export const DEFINITIONS: object = {
         },
         "shardCount": {
          "type": "uint32",
-         "id": 4
+         "id": 4,
+         "protoName": "shard_count"
         }
        }
       },
@@ -1840,7 +1982,8 @@ export const DEFINITIONS: object = {
         },
         "shardCount": {
          "type": "uint32",
-         "id": 2
+         "id": 2,
+         "protoName": "shard_count"
         },
         "owner": {
          "type": "string",
@@ -1852,19 +1995,23 @@ export const DEFINITIONS: object = {
         },
         "mapVersion": {
          "type": "uint64",
-         "id": 5
+         "id": 5,
+         "protoName": "map_version"
         },
         "shardHash": {
          "type": "string",
-         "id": 6
+         "id": 6,
+         "protoName": "shard_hash"
         },
         "keyType": {
          "type": "string",
-         "id": 7
+         "id": 7,
+         "protoName": "key_type"
         },
         "mayBeStale": {
          "type": "bool",
-         "id": 8
+         "id": 8,
+         "protoName": "may_be_stale"
         }
        }
       },
@@ -1899,7 +2046,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         },
         "state": {
          "type": "string",
@@ -1921,7 +2069,8 @@ export const DEFINITIONS: object = {
          "fields": {
           "nodeId": {
            "type": "string",
-           "id": 1
+           "id": 1,
+           "protoName": "node_id"
           },
           "shard": {
            "type": "uint32",
@@ -1959,7 +2108,8 @@ export const DEFINITIONS: object = {
         },
         "nodeId": {
          "type": "string",
-         "id": 3
+         "id": 3,
+         "protoName": "node_id"
         }
        }
       },
@@ -1983,7 +2133,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "weight": {
          "type": "double",
@@ -2003,21 +2154,25 @@ export const DEFINITIONS: object = {
         },
         "moveCap": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "move_cap"
         },
         "workerQuarantineMs": {
          "type": "uint64",
-         "id": 4
+         "id": 4,
+         "protoName": "worker_quarantine_ms"
         },
         "nodeWeights": {
          "rule": "repeated",
          "type": "NodeWeight",
-         "id": 5
+         "id": 5,
+         "protoName": "node_weights"
         },
         "shardCosts": {
          "rule": "repeated",
          "type": "ShardCost",
-         "id": 6
+         "id": 6,
+         "protoName": "shard_costs"
         },
         "pins": {
          "rule": "repeated",
@@ -2036,7 +2191,8 @@ export const DEFINITIONS: object = {
         },
         "nextShardCount": {
          "type": "uint32",
-         "id": 10
+         "id": 10,
+         "protoName": "next_shard_count"
         },
         "balance": {
          "type": "string",
@@ -2073,6 +2229,7 @@ export const DEFINITIONS: object = {
         "moveCap": {
          "type": "uint32",
          "id": 2,
+         "protoName": "move_cap",
          "options": {
           "proto3_optional": true
          }
@@ -2080,6 +2237,7 @@ export const DEFINITIONS: object = {
         "workerQuarantineMs": {
          "type": "uint64",
          "id": 3,
+         "protoName": "worker_quarantine_ms",
          "options": {
           "proto3_optional": true
          }
@@ -2087,12 +2245,14 @@ export const DEFINITIONS: object = {
         "nodeWeights": {
          "rule": "repeated",
          "type": "NodeWeight",
-         "id": 4
+         "id": 4,
+         "protoName": "node_weights"
         },
         "shardCosts": {
          "rule": "repeated",
          "type": "ShardCost",
-         "id": 5
+         "id": 5,
+         "protoName": "shard_costs"
         },
         "pin": {
          "rule": "repeated",
@@ -2130,7 +2290,8 @@ export const DEFINITIONS: object = {
         },
         "resizeTo": {
          "type": "uint32",
-         "id": 13
+         "id": 13,
+         "protoName": "resize_to"
         },
         "balance": {
          "type": "string",
@@ -2160,7 +2321,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "weight": {
          "type": "double",
@@ -2180,19 +2342,23 @@ export const DEFINITIONS: object = {
         },
         "standbyBefore": {
          "type": "uint32",
-         "id": 6
+         "id": 6,
+         "protoName": "standby_before"
         },
         "standbyAfter": {
          "type": "uint32",
-         "id": 7
+         "id": 7,
+         "protoName": "standby_after"
         },
         "movesIn": {
          "type": "uint32",
-         "id": 8
+         "id": 8,
+         "protoName": "moves_in"
         },
         "movesOut": {
          "type": "uint32",
-         "id": 9
+         "id": 9,
+         "protoName": "moves_out"
         }
        }
       },
@@ -2216,7 +2382,8 @@ export const DEFINITIONS: object = {
         },
         "toStandby": {
          "type": "uint32",
-         "id": 5
+         "id": 5,
+         "protoName": "to_standby"
         },
         "examples": {
          "rule": "repeated",
@@ -2229,19 +2396,23 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         },
         "mapVersion": {
          "type": "uint64",
-         "id": 2
+         "id": 2,
+         "protoName": "map_version"
         },
         "shardCount": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "shard_count"
         },
         "nextShardCount": {
          "type": "uint32",
-         "id": 4
+         "id": 4,
+         "protoName": "next_shard_count"
         },
         "settings": {
          "type": "ShardSettings",
@@ -2267,15 +2438,18 @@ export const DEFINITIONS: object = {
         },
         "isFewestExact": {
          "type": "bool",
-         "id": 10
+         "id": 10,
+         "protoName": "is_fewest_exact"
         },
         "standbysMoved": {
          "type": "uint32",
-         "id": 11
+         "id": 11,
+         "protoName": "standbys_moved"
         },
         "standbysMovedForZones": {
          "type": "uint32",
-         "id": 12
+         "id": 12,
+         "protoName": "standbys_moved_for_zones"
         },
         "steps": {
          "type": "uint32",
@@ -2300,7 +2474,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         },
         "settings": {
          "type": "ShardSettings",
@@ -2320,7 +2495,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "distribution": {
          "type": "bytes",
@@ -2328,7 +2504,8 @@ export const DEFINITIONS: object = {
         },
         "mayBeStale": {
          "type": "bool",
-         "id": 3
+         "id": 3,
+         "protoName": "may_be_stale"
         }
        }
       },
@@ -2336,7 +2513,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         }
        }
       },
@@ -2344,7 +2522,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         }
        }
       },
@@ -2352,7 +2531,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         }
        }
       },
@@ -2360,7 +2540,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         }
        }
       },
@@ -2371,11 +2552,13 @@ export const DEFINITIONS: object = {
        "fields": {
         "formerLeaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "former_leader_id"
         },
         "leaderId": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "leader_id"
         }
        }
       },
@@ -2383,7 +2566,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         }
        }
       },
@@ -2391,7 +2575,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         }
        }
       },
@@ -2399,7 +2584,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         }
        }
       },
@@ -2407,7 +2593,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         }
        }
       },
@@ -2419,11 +2606,13 @@ export const DEFINITIONS: object = {
         },
         "nodeId": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "node_id"
         },
         "leaseMs": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "lease_ms"
         }
        }
       },
@@ -2431,7 +2620,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         },
         "holder": {
          "type": "string",
@@ -2439,7 +2629,8 @@ export const DEFINITIONS: object = {
         },
         "nodeId": {
          "type": "string",
-         "id": 3
+         "id": 3,
+         "protoName": "node_id"
         }
        }
       },
@@ -2455,7 +2646,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         }
        }
       },
@@ -2471,7 +2663,8 @@ export const DEFINITIONS: object = {
         },
         "endsInMs": {
          "type": "uint64",
-         "id": 3
+         "id": 3,
+         "protoName": "ends_in_ms"
         }
        }
       },
@@ -2483,11 +2676,13 @@ export const DEFINITIONS: object = {
         },
         "nodeId": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "node_id"
         },
         "leaseMs": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "lease_ms"
         },
         "index": {
          "type": "uint64",
@@ -2536,7 +2731,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "answered": {
          "type": "uint32",
@@ -2556,7 +2752,8 @@ export const DEFINITIONS: object = {
         },
         "relayFactor": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "relay_factor"
         }
        }
       },
@@ -2576,7 +2773,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "text": {
          "type": "string",
@@ -2588,7 +2786,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "members": {
          "type": "uint32",
@@ -2615,7 +2814,8 @@ export const DEFINITIONS: object = {
         "primaryKeys": {
          "rule": "repeated",
          "type": "KeyCount",
-         "id": 7
+         "id": 7,
+         "protoName": "primary_keys"
         }
        }
       },
@@ -2655,7 +2855,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         }
        }
       },
@@ -2681,15 +2882,18 @@ export const DEFINITIONS: object = {
         },
         "wantsAck": {
          "type": "bool",
-         "id": 5
+         "id": 5,
+         "protoName": "wants_ack"
         },
         "relayFactor": {
          "type": "uint32",
-         "id": 6
+         "id": 6,
+         "protoName": "relay_factor"
         },
         "timeoutMs": {
          "type": "uint32",
-         "id": 7
+         "id": 7,
+         "protoName": "timeout_ms"
         }
        }
       },
@@ -2766,7 +2970,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         }
        }
       },
@@ -2862,7 +3067,8 @@ export const DEFINITIONS: object = {
         },
         "onlyFailing": {
          "type": "bool",
-         "id": 4
+         "id": 4,
+         "protoName": "only_failing"
         },
         "search": {
          "type": "string",
@@ -2870,11 +3076,13 @@ export const DEFINITIONS: object = {
         },
         "configJson": {
          "type": "string",
-         "id": 6
+         "id": 6,
+         "protoName": "config_json"
         },
         "withCount": {
          "type": "bool",
-         "id": 7
+         "id": 7,
+         "protoName": "with_count"
         }
        }
       },
@@ -2894,7 +3102,8 @@ export const DEFINITIONS: object = {
         },
         "nextKey": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "next_key"
         },
         "missing": {
          "rule": "repeated",
@@ -2914,7 +3123,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "reason": {
          "type": "string",
@@ -2934,7 +3144,8 @@ export const DEFINITIONS: object = {
         },
         "nodeId": {
          "type": "string",
-         "id": 3
+         "id": 3,
+         "protoName": "node_id"
         },
         "shard": {
          "type": "int32",
@@ -2942,7 +3153,8 @@ export const DEFINITIONS: object = {
         },
         "isFailing": {
          "type": "bool",
-         "id": 5
+         "id": 5,
+         "protoName": "is_failing"
         },
         "restarts": {
          "type": "uint32",
@@ -2950,7 +3162,8 @@ export const DEFINITIONS: object = {
         },
         "lastError": {
          "type": "string",
-         "id": 7
+         "id": 7,
+         "protoName": "last_error"
         },
         "token": {
          "type": "uint64",
@@ -2958,15 +3171,18 @@ export const DEFINITIONS: object = {
         },
         "runningMs": {
          "type": "uint64",
-         "id": 9
+         "id": 9,
+         "protoName": "running_ms"
         },
         "configJson": {
          "type": "string",
-         "id": 10
+         "id": 10,
+         "protoName": "config_json"
         },
         "stateJson": {
          "type": "string",
-         "id": 11
+         "id": 11,
+         "protoName": "state_json"
         }
        }
       },
@@ -2979,7 +3195,8 @@ export const DEFINITIONS: object = {
         },
         "hiddenSets": {
          "type": "uint32",
-         "id": 2
+         "id": 2,
+         "protoName": "hidden_sets"
         }
        }
       },
@@ -3023,7 +3240,8 @@ export const DEFINITIONS: object = {
         },
         "isPaused": {
          "type": "bool",
-         "id": 10
+         "id": 10,
+         "protoName": "is_paused"
         },
         "missing": {
          "rule": "repeated",
@@ -3074,7 +3292,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "isStarted": {
          "type": "bool",
-         "id": 1
+         "id": 1,
+         "protoName": "is_started"
         },
         "rows": {
          "rule": "repeated",
@@ -3115,7 +3334,8 @@ export const DEFINITIONS: object = {
         },
         "className": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "class_name"
         },
         "key": {
          "type": "string",
@@ -3136,7 +3356,8 @@ export const DEFINITIONS: object = {
         },
         "nextKey": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "next_key"
         }
        }
       },
@@ -3144,7 +3365,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "className": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "class_name"
         },
         "key": {
          "type": "string",
@@ -3156,23 +3378,28 @@ export const DEFINITIONS: object = {
         },
         "stateBytes": {
          "type": "uint32",
-         "id": 4
+         "id": 4,
+         "protoName": "state_bytes"
         },
         "stateJson": {
          "type": "string",
-         "id": 5
+         "id": 5,
+         "protoName": "state_json"
         },
         "alarmAtMs": {
          "type": "int64",
-         "id": 6
+         "id": 6,
+         "protoName": "alarm_at_ms"
         },
         "alarmFailures": {
          "type": "uint32",
-         "id": 7
+         "id": 7,
+         "protoName": "alarm_failures"
         },
         "alarmError": {
          "type": "string",
-         "id": 8
+         "id": 8,
+         "protoName": "alarm_error"
         }
        }
       },
@@ -3188,7 +3415,8 @@ export const DEFINITIONS: object = {
         },
         "forMs": {
          "type": "uint64",
-         "id": 3
+         "id": 3,
+         "protoName": "for_ms"
         }
        }
       },
@@ -3196,7 +3424,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         }
        }
       },
@@ -3212,7 +3441,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         }
        }
       },
@@ -3220,19 +3450,23 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaseMs": {
          "type": "uint32",
-         "id": 1
+         "id": 1,
+         "protoName": "lease_ms"
         },
         "heartbeatMs": {
          "type": "uint32",
-         "id": 2
+         "id": 2,
+         "protoName": "heartbeat_ms"
         },
         "electionMs": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "election_ms"
         },
         "isAdaptive": {
          "type": "bool",
-         "id": 4
+         "id": 4,
+         "protoName": "is_adaptive"
         }
        }
       },
@@ -3240,7 +3474,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "leaderId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "leader_id"
         },
         "timing": {
          "type": "ClusterTiming",
@@ -3252,7 +3487,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         }
        }
       },
@@ -3260,7 +3496,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "changed": {
          "rule": "repeated",
@@ -3270,7 +3507,8 @@ export const DEFINITIONS: object = {
         "needsRestart": {
          "rule": "repeated",
          "type": "string",
-         "id": 3
+         "id": 3,
+         "protoName": "needs_restart"
         },
         "refused": {
          "rule": "repeated",
@@ -3283,7 +3521,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "sinceMs": {
          "type": "uint64",
-         "id": 1
+         "id": 1,
+         "protoName": "since_ms"
         },
         "kinds": {
          "rule": "repeated",
@@ -3300,11 +3539,13 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "nowMs": {
          "type": "int64",
-         "id": 2
+         "id": 2,
+         "protoName": "now_ms"
         },
         "events": {
          "rule": "repeated",
@@ -3321,7 +3562,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "atMs": {
          "type": "int64",
-         "id": 1
+         "id": 1,
+         "protoName": "at_ms"
         },
         "kind": {
          "type": "string",
@@ -3333,7 +3575,8 @@ export const DEFINITIONS: object = {
         },
         "nodeId": {
          "type": "string",
-         "id": 4
+         "id": 4,
+         "protoName": "node_id"
         },
         "text": {
          "type": "string",
@@ -3393,23 +3636,28 @@ export const DEFINITIONS: object = {
        "fields": {
         "sentAtMs": {
          "type": "double",
-         "id": 1
+         "id": 1,
+         "protoName": "sent_at_ms"
         },
         "loadingShards": {
          "type": "uint32",
-         "id": 2
+         "id": 2,
+         "protoName": "loading_shards"
         },
         "failingShards": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "failing_shards"
         },
         "preparesForResize": {
          "type": "bool",
-         "id": 4
+         "id": 4,
+         "protoName": "prepares_for_resize"
         },
         "loadingNextShards": {
          "type": "uint32",
-         "id": 5
+         "id": 5,
+         "protoName": "loading_next_shards"
         }
        }
       },
@@ -3473,23 +3721,28 @@ export const DEFINITIONS: object = {
        "fields": {
         "sentAtMs": {
          "type": "double",
-         "id": 1
+         "id": 1,
+         "protoName": "sent_at_ms"
         },
         "durationMs": {
          "type": "uint32",
-         "id": 2
+         "id": 2,
+         "protoName": "duration_ms"
         },
         "renewAfterMs": {
          "type": "uint32",
-         "id": 3
+         "id": 3,
+         "protoName": "renew_after_ms"
         },
         "waitingFor": {
          "type": "string",
-         "id": 4
+         "id": 4,
+         "protoName": "waiting_for"
         },
         "earlyLayout": {
          "type": "OwnLayout",
-         "id": 5
+         "id": 5,
+         "protoName": "early_layout"
         }
        }
       },
@@ -3497,15 +3750,18 @@ export const DEFINITIONS: object = {
        "fields": {
         "shardCount": {
          "type": "uint32",
-         "id": 1
+         "id": 1,
+         "protoName": "shard_count"
         },
         "nextShardCount": {
          "type": "uint32",
-         "id": 2
+         "id": 2,
+         "protoName": "next_shard_count"
         },
         "shardHash": {
          "type": "string",
-         "id": 3
+         "id": 3,
+         "protoName": "shard_hash"
         }
        }
       },
@@ -3527,7 +3783,8 @@ export const DEFINITIONS: object = {
         },
         "timeoutMs": {
          "type": "uint32",
-         "id": 2
+         "id": 2,
+         "protoName": "timeout_ms"
         },
         "version": {
          "type": "uint64",
@@ -3548,7 +3805,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "shardCount": {
          "type": "uint32",
-         "id": 1
+         "id": 1,
+         "protoName": "shard_count"
         },
         "shards": {
          "rule": "repeated",
@@ -3578,7 +3836,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeId": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_id"
         },
         "boot": {
          "type": "uint64",
@@ -3646,11 +3905,13 @@ export const DEFINITIONS: object = {
         },
         "publicKey": {
          "type": "bytes",
-         "id": 2
+         "id": 2,
+         "protoName": "public_key"
         },
         "nodeId": {
          "type": "string",
-         "id": 3
+         "id": 3,
+         "protoName": "node_id"
         },
         "hosts": {
          "rule": "repeated",
@@ -3659,15 +3920,18 @@ export const DEFINITIONS: object = {
         },
         "clusterName": {
          "type": "string",
-         "id": 5
+         "id": 5,
+         "protoName": "cluster_name"
         },
         "nodeRole": {
          "type": "string",
-         "id": 6
+         "id": 6,
+         "protoName": "node_role"
         },
         "clusterId": {
          "type": "string",
-         "id": 7
+         "id": 7,
+         "protoName": "cluster_id"
         }
        }
       },
@@ -3684,24 +3948,29 @@ export const DEFINITIONS: object = {
         },
         "authorityKey": {
          "type": "string",
-         "id": 3
+         "id": 3,
+         "protoName": "authority_key"
         },
         "gossipKeys": {
          "rule": "repeated",
          "type": "bytes",
-         "id": 4
+         "id": 4,
+         "protoName": "gossip_keys"
         },
         "clusterName": {
          "type": "string",
-         "id": 5
+         "id": 5,
+         "protoName": "cluster_name"
         },
         "plainConnections": {
          "type": "string",
-         "id": 6
+         "id": 6,
+         "protoName": "plain_connections"
         },
         "nextAuthority": {
          "type": "string",
-         "id": 7
+         "id": 7,
+         "protoName": "next_authority"
         }
        }
       },
@@ -3713,7 +3982,8 @@ export const DEFINITIONS: object = {
         },
         "dropsFormer": {
          "type": "bool",
-         "id": 2
+         "id": 2,
+         "protoName": "drops_former"
         }
        }
       },
@@ -3730,7 +4000,8 @@ export const DEFINITIONS: object = {
         "waitingFor": {
          "rule": "repeated",
          "type": "string",
-         "id": 3
+         "id": 3,
+         "protoName": "waiting_for"
         },
         "away": {
          "rule": "repeated",
@@ -3755,7 +4026,8 @@ export const DEFINITIONS: object = {
         },
         "hasPassword": {
          "type": "bool",
-         "id": 3
+         "id": 3,
+         "protoName": "has_password"
         }
        }
       },
@@ -3826,7 +4098,8 @@ export const DEFINITIONS: object = {
         },
         "isPrefix": {
          "type": "bool",
-         "id": 4
+         "id": 4,
+         "protoName": "is_prefix"
         },
         "allows": {
          "type": "string",
@@ -3850,7 +4123,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "isEnforced": {
          "type": "bool",
-         "id": 1
+         "id": 1,
+         "protoName": "is_enforced"
         },
         "user": {
          "type": "string",
@@ -3858,7 +4132,8 @@ export const DEFINITIONS: object = {
         },
         "nodeId": {
          "type": "string",
-         "id": 3
+         "id": 3,
+         "protoName": "node_id"
         },
         "shown": {
          "type": "string",
@@ -3866,7 +4141,8 @@ export const DEFINITIONS: object = {
         },
         "endsInMs": {
          "type": "uint64",
-         "id": 5
+         "id": 5,
+         "protoName": "ends_in_ms"
         },
         "rights": {
          "rule": "repeated",
@@ -3885,7 +4161,8 @@ export const DEFINITIONS: object = {
         },
         "plainConnections": {
          "type": "string",
-         "id": 9
+         "id": 9,
+         "protoName": "plain_connections"
         }
        }
       },
@@ -3897,7 +4174,8 @@ export const DEFINITIONS: object = {
         },
         "nodeRole": {
          "type": "string",
-         "id": 2
+         "id": 2,
+         "protoName": "node_role"
         },
         "user": {
          "type": "string",
@@ -3905,11 +4183,13 @@ export const DEFINITIONS: object = {
         },
         "endsInMs": {
          "type": "uint64",
-         "id": 4
+         "id": 4,
+         "protoName": "ends_in_ms"
         },
         "isForOneUse": {
          "type": "bool",
-         "id": 5
+         "id": 5,
+         "protoName": "is_for_one_use"
         }
        }
       },
@@ -3917,7 +4197,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "nodeRole": {
          "type": "string",
-         "id": 1
+         "id": 1,
+         "protoName": "node_role"
         },
         "user": {
          "type": "string",
@@ -3930,11 +4211,13 @@ export const DEFINITIONS: object = {
         },
         "lastsMs": {
          "type": "uint64",
-         "id": 4
+         "id": 4,
+         "protoName": "lasts_ms"
         },
         "isForOneUse": {
          "type": "bool",
-         "id": 5
+         "id": 5,
+         "protoName": "is_for_one_use"
         }
        }
       },
@@ -3985,7 +4268,8 @@ export const DEFINITIONS: object = {
        "fields": {
         "ageMs": {
          "type": "uint64",
-         "id": 1
+         "id": 1,
+         "protoName": "age_ms"
         },
         "address": {
          "type": "string",
@@ -3997,7 +4281,8 @@ export const DEFINITIONS: object = {
         },
         "nodeId": {
          "type": "string",
-         "id": 4
+         "id": 4,
+         "protoName": "node_id"
         },
         "method": {
          "type": "string",
@@ -4009,7 +4294,8 @@ export const DEFINITIONS: object = {
         },
         "logIndex": {
          "type": "uint64",
-         "id": 7
+         "id": 7,
+         "protoName": "log_index"
         }
        }
       },

@@ -44,23 +44,28 @@ export const REFLECTION_DEFINITIONS: object = {
           },
           "fileByFilename": {
            "type": "string",
-           "id": 3
+           "id": 3,
+           "protoName": "file_by_filename"
           },
           "fileContainingSymbol": {
            "type": "string",
-           "id": 4
+           "id": 4,
+           "protoName": "file_containing_symbol"
           },
           "fileContainingExtension": {
            "type": "ExtensionRequest",
-           "id": 5
+           "id": 5,
+           "protoName": "file_containing_extension"
           },
           "allExtensionNumbersOfType": {
            "type": "string",
-           "id": 6
+           "id": 6,
+           "protoName": "all_extension_numbers_of_type"
           },
           "listServices": {
            "type": "string",
-           "id": 7
+           "id": 7,
+           "protoName": "list_services"
           }
          }
         },
@@ -68,11 +73,13 @@ export const REFLECTION_DEFINITIONS: object = {
          "fields": {
           "containingType": {
            "type": "string",
-           "id": 1
+           "id": 1,
+           "protoName": "containing_type"
           },
           "extensionNumber": {
            "type": "int32",
-           "id": 2
+           "id": 2,
+           "protoName": "extension_number"
           }
          }
         },
@@ -90,27 +97,33 @@ export const REFLECTION_DEFINITIONS: object = {
          "fields": {
           "validHost": {
            "type": "string",
-           "id": 1
+           "id": 1,
+           "protoName": "valid_host"
           },
           "originalRequest": {
            "type": "ServerReflectionRequest",
-           "id": 2
+           "id": 2,
+           "protoName": "original_request"
           },
           "fileDescriptorResponse": {
            "type": "FileDescriptorResponse",
-           "id": 4
+           "id": 4,
+           "protoName": "file_descriptor_response"
           },
           "allExtensionNumbersResponse": {
            "type": "ExtensionNumberResponse",
-           "id": 5
+           "id": 5,
+           "protoName": "all_extension_numbers_response"
           },
           "listServicesResponse": {
            "type": "ListServiceResponse",
-           "id": 6
+           "id": 6,
+           "protoName": "list_services_response"
           },
           "errorResponse": {
            "type": "ErrorResponse",
-           "id": 7
+           "id": 7,
+           "protoName": "error_response"
           }
          }
         },
@@ -119,7 +132,8 @@ export const REFLECTION_DEFINITIONS: object = {
           "fileDescriptorProto": {
            "rule": "repeated",
            "type": "bytes",
-           "id": 1
+           "id": 1,
+           "protoName": "file_descriptor_proto"
           }
          }
         },
@@ -127,12 +141,14 @@ export const REFLECTION_DEFINITIONS: object = {
          "fields": {
           "baseTypeName": {
            "type": "string",
-           "id": 1
+           "id": 1,
+           "protoName": "base_type_name"
           },
           "extensionNumber": {
            "rule": "repeated",
            "type": "int32",
-           "id": 2
+           "id": 2,
+           "protoName": "extension_number"
           }
          }
         },
@@ -157,11 +173,13 @@ export const REFLECTION_DEFINITIONS: object = {
          "fields": {
           "errorCode": {
            "type": "int32",
-           "id": 1
+           "id": 1,
+           "protoName": "error_code"
           },
           "errorMessage": {
            "type": "string",
-           "id": 2
+           "id": 2,
+           "protoName": "error_message"
           }
          }
         }

@@ -7,7 +7,7 @@ const createResource = (): AsyncResource => new AsyncResource('funknode', OPTION
 // A framework can load this module during a request, and no runtime has an API for an empty context.
 const empty: { resource: AsyncResource } = { resource: createResource() };
 
-// Node.js keeps the stores under the first of these symbols before version 24, and under the second since then.
+// Node.js keeps the stores under the second of these symbols, or under the first with `--no-async-context-frame`.
 for (const key of Object.getOwnPropertySymbols(empty.resource))
   if (key.description === 'kResourceStore' || key.description === 'context_frame')
     Reflect.set(empty.resource, key, undefined);

@@ -15,7 +15,7 @@ type Versions = Readonly<Record<string, string | undefined>>;
 const RUNTIMES = [
   { name: 'Bun', key: 'bun', node: '1.5.0', client: '1.2.23' },
   { name: 'Deno', key: 'deno', node: '2.8.3', client: '2.7.14' },
-  { name: 'Node.js', key: 'node', node: '20.9.0', client: '20.9.0' },
+  { name: 'Node.js', key: 'node', node: '26.0.0', client: '26.0.0' },
 ] as const;
 
 function ownVersions(): Versions {

@@ -87,7 +87,7 @@ function decode(bytes: Buffer, bytesMax: number): string | TextProblem {
 function readAtMost(fd: number, bytesMax: number): Buffer {
   const chunks: Uint8Array[] = [];
   const buffer = Buffer.alloc(CHUNK_BYTES);
-  for (let size = 0; size < bytesMax; ) {
+  for (let size = 0; size < bytesMax;) {
     const count = readSync(fd, buffer);
     if (count === 0) break;
     chunks.push(Buffer.from(buffer.subarray(0, count)));

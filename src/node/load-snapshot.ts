@@ -11,7 +11,7 @@ export async function loadLargeSnapshot(log: LogStore): Promise<ImageDecoder | u
   if (snapshot?.size === undefined) return undefined;
   const { meta, size } = snapshot;
   const decoder = new ImageDecoder(size);
-  for (let next = log.snapshotPart({ kind: 'read', meta, offset: 0 }); decoder.offset < size; ) {
+  for (let next = log.snapshotPart({ kind: 'read', meta, offset: 0 }); decoder.offset < size;) {
     const part = await next;
     const offset = decoder.offset + part.length;
     if (offset < size) next = log.snapshotPart({ kind: 'read', meta, offset });

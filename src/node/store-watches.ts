@@ -111,7 +111,7 @@ export class StoreWatches {
 
   #deliverUpTo(count: number): void {
     const next = this.#next;
-    for (let left = count; left > 0 && next.output < this.#backlog.length; ) {
+    for (let left = count; left > 0 && next.output < this.#backlog.length;) {
       const { watches, outcome } = this.#backlog[next.output] as WatchOutput;
       const id = watches[next.watch];
       if (id === undefined) {

@@ -109,7 +109,7 @@ export async function* followBatches(
       const entries = kvs.map(withoutBase).filter(isVisible).map(toKvEntry);
       yield { kind: 'list', entries, revision, digest: position.state.digest };
     }
-    for (compacted = undefined; compacted === undefined; ) {
+    for (compacted = undefined; compacted === undefined;) {
       for await (const outcome of outcomes(context, position, signal, onOutage)) {
         if (outcome.kind === 'ended') throw new StoreRefusedError(outcome.reason);
         if (outcome.kind === 'compacted') compacted = outcome.compacted;

@@ -37,10 +37,7 @@ export class StopSignal {
     scope.runInAsyncScope(() => controller.abort(reason));
   }
 
-  /**
-   * Aborts this signal together with any of the others, until the returned function is called. On Node.js 20,
-   * `AbortSignal.any` would leak memory for as long as one of them lives.
-   */
+  /** Aborts this signal together with any of the others, until the returned function is called. */
   follow(signals: readonly AbortSignal[]): () => void {
     const stops = signals.map((signal) => {
       if (signal.aborted) this.abort(signal.reason as Error);

@@ -249,11 +249,9 @@ class RetryTurns {
   /** Resolves when it is the caller's turn, with a function that ends the turn. */
   async take(): Promise<() => void> {
     const previous = this.#last;
-    let passOn = (): void => undefined;
+    const { promise, resolve: passOn } = Promise.withResolvers<void>();
     this.#users += 1;
-    this.#last = new Promise<void>((resolve) => {
-      passOn = resolve;
-    }).then(() => {
+    this.#last = promise.then(() => {
       this.#users -= 1;
       if (this.#users === 0) this.#onUnused();
     });

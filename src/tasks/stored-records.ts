@@ -93,7 +93,7 @@ export class StoredRecords {
     signal.addEventListener('abort', end);
     try {
       const found: KeyValue[][] = [];
-      for (let from = key, limit = TASK_PAGE_KEYS, more = true; more; ) {
+      for (let from = key, limit = TASK_PAGE_KEYS, more = true; more;) {
         const page = await kv.range({ key: from, end: rangeEnd }, { limit, signal });
         const last = page.more ? page.kvs.at(-1)?.key : undefined;
         const largest = page.kvs.reduce((most, { value }) => Math.max(most, value.length), 1);

@@ -34,8 +34,7 @@ export class TaskRun<Key extends number | string> implements StateOwner {
   readonly #environment: RunEnvironment;
   #state: TaskState<unknown> | undefined;
   #endHold: () => void;
-  #onOver: (() => void) | undefined;
-  #whenOver: Promise<void> | undefined;
+  #whenOver: PromiseWithResolvers<void> | undefined;
 
   constructor(key: Key, ownership: Ownership, config: StoredConfig | undefined, environment: RunEnvironment) {
     this.#environment = environment;
@@ -127,14 +126,12 @@ export class TaskRun<Key extends number | string> implements StateOwner {
   end(): void {
     this.phase = 'over';
     this.#endHold();
-    this.#onOver?.();
+    this.#whenOver?.resolve();
   }
 
   /** It must be called before `end`. */
   whenOver(): Promise<void> {
-    this.#whenOver ??= new Promise((resolve) => {
-      this.#onOver = resolve;
-    });
-    return this.#whenOver;
+    this.#whenOver ??= Promise.withResolvers();
+    return this.#whenOver.promise;
   }
 }

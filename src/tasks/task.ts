@@ -97,15 +97,7 @@ export interface StoredTaskSet<Config = unknown, State = unknown> extends TaskSe
  * - `ended`: The task itself has returned or thrown, so any work that it has left running must end.
  */
 export type TaskStopReason =
-  | 'moving'
-  | 'lost'
-  | 'removed'
-  | 'changed'
-  | 'paused'
-  | 'restarted'
-  | 'stalled'
-  | 'stopped'
-  | 'ended';
+  'moving' | 'lost' | 'removed' | 'changed' | 'paused' | 'restarted' | 'stalled' | 'stopped' | 'ended';
 
 const STOP_TEXTS: Readonly<Record<TaskStopReason, string>> = {
   moving: 'its shard is moving',

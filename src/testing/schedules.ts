@@ -111,7 +111,7 @@ export class ScheduleControl {
     this.shiftMs += at - now;
     this.wake();
     try {
-      for (let waitedMs = 0; waitedMs < START_TIMEOUT_MS; ) {
+      for (let waitedMs = 0; waitedMs < START_TIMEOUT_MS;) {
         if (started[0] !== undefined) return started[0];
         if (stopped.aborted)
           throw new NotRunningError(`the test cluster was stopped before schedule "${this.name}" ran`);

@@ -211,7 +211,7 @@ async function expireLeases(cluster: SettlingCluster, majority: readonly TestNod
   // Without a majority, the store cannot expire leases, so just wait until the holders consider them lost.
   if (reader === undefined) return await clock.sleep(Math.max(...contexts.map(({ ttlMs }) => ttlMs)));
   const store = reader.createStore();
-  for (const until = clock.now + 2 * TTL_MS_MAX; clock.now < until && !stopped.aborted; ) {
+  for (const until = clock.now + 2 * TTL_MS_MAX; clock.now < until && !stopped.aborted;) {
     // The read fails only if the test has injected another fault in the meantime. In that case, the call that injected
     // it waits for the leases.
     const leases = await store.leases().catch(() => []);

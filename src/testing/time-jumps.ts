@@ -35,7 +35,7 @@ export class TimeJumps {
   async advance(ms: number): Promise<void> {
     const { clock, stopped } = this.#cluster;
     const end = clock.applicationWall + ms;
-    for (let isLast = false; !stopped.aborted; ) {
+    for (let isLast = false; !stopped.aborted;) {
       await this.#finishWork();
       if (isLast) return;
       // After an error, the store is unavailable, so nothing can run.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ByteReader, ByteWriter, utf8 } from '../../src/base/bytes.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
 import { DeadlineHeap } from '../../src/base/deadline-heap.ts';
@@ -15,8 +15,8 @@ describe('base utilities', () => {
     assert.equal(crc32c(whole.subarray(11), crc32c(whole.subarray(0, 11))), crc32c(whole));
   });
 
-  it('round-trips integers and rejects truncated input', () => {
-    fc.assert(
+  it('round-trips integers and rejects truncated input', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const bytes = new ByteWriter(1).u64(value).varint(value).text('ö').finish();
         const reader = new ByteReader(bytes);
@@ -29,8 +29,8 @@ describe('base utilities', () => {
     );
   });
 
-  it('orders deadlines by time, and equal deadlines by when they were last set', () => {
-    fc.assert(
+  it('orders deadlines by time, and equal deadlines by when they were last set', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.record({ key: fc.nat(20), at: fc.nat(3), drop: fc.boolean() })), (steps) => {
         const heap = new DeadlineHeap<number>();
         const model = new Map<number, number>();

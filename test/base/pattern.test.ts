@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compilePattern, PATTERN_LENGTH_MAX } from '../../src/base/pattern.ts';
 
 function matches(pattern: string, text: string): boolean | undefined {
@@ -78,7 +78,7 @@ describe('query filter patterns', () => {
     assert.equal(mock.callCount(), text.length);
   });
 
-  it('agree with JavaScript regular expressions on their common syntax', () => {
+  it('agree with JavaScript regular expressions on their common syntax', async () => {
     const atom = fc.constantFrom('a', 'b', '.', '[ab]', '[^a]', '\\d', '\\w', '^', '$', '\\b', '-');
     const { pattern } = fc.letrec<{ pattern: string }>((tie) => ({
       pattern: fc.oneof(
@@ -92,7 +92,7 @@ describe('query filter patterns', () => {
       ),
     }));
     const text = fc.string({ unit: fc.constantFrom('a', 'b', '1', '-', '\n'), maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(pattern, text, (source, sample) => {
         if (source.length > 80) return;
         assert.equal(matches(source, sample), new RegExp(source, 'u').test(sample), source);

@@ -1,7 +1,7 @@
 /** Tests what a caller learns if the server has received a management call, and then resets its stream. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { constants, createServer } from 'node:http2';
+import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { describe, it } from 'node:test';
 import { connectManagement } from '../../src/client.ts';
@@ -12,7 +12,7 @@ describe('a management call whose stream is reset', () => {
   for (const code of ['NO_ERROR', 'PROTOCOL_ERROR', 'INTERNAL_ERROR', 'CANCEL'] as const)
     it(`with ${code} has an unknown outcome, whether or not it was forwarded`, async (t) => {
       let received = 0;
-      const server = createServer().on('stream', (stream, headers) => {
+      const server = createServer().on('stream', (stream: ServerHttp2Stream, headers) => {
         if (!headers[':path']?.endsWith('/RemoveNode'))
           return stream.respond({ 'content-type': 'application/grpc', 'grpc-status': 12 }, { endStream: true });
         stream.on('error', () => undefined);

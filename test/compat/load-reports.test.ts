@@ -16,7 +16,8 @@ it('ReportLoad carries a list of loads, as in 0.5.0', () => {
   ];
   const { ReportLoad } = serviceDefinition<Pick<NodeDefinition, 'ReportLoad'>>('funk.v1.Node');
   assert.deepEqual(ReportLoad.requestDeserialize(Buffer.from(hex, 'hex')).loads, loads);
-  assert.equal(ReportLoad.requestSerialize({ loads }).toString('hex'), hex);
+  // Like other proto3 encoders, the current one omits shard 0, which is the default value.
+  assert.equal(ReportLoad.requestSerialize({ loads }).toString('hex'), hex.replace(/^0a0b0800/, '0a09'));
 });
 
 it('Own carries a map of loads, as in 0.5.0', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Host } from '../../src/config/host-interface.ts';
 import { nearestName } from '../../src/config/nearest-name.ts';
 import { OPTION_KEYS, optionMeta, optionName, readOption } from '../../src/config/option-table.ts';
@@ -288,9 +288,9 @@ describe('settings', () => {
     assert.match(warnings.join(), /lease 400ms is too short for an election/);
   });
 
-  it('throw only ConfigError, for any input', () => {
-    const anything = fc.dictionary(fc.constantFrom(...OPTION_KEYS), fc.oneof(fc.string(), fc.jsonValue()));
-    fc.assert(
+  it('throw only ConfigError, for any input', async () => {
+    const anything = fc.dictionary(fc.constantFrom<string>(...OPTION_KEYS), fc.oneof(fc.string(), fc.jsonValue()));
+    await fc.assert(
       fc.property(anything, (options) => {
         for (const problem of problemsOf(options)) assert.ok(problem.length > 0);
       }),

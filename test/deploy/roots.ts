@@ -41,7 +41,7 @@ export interface Roots {
 
 export function buildRoots(): Roots {
   const debian = build('debian', 'debootstrap --variant=minbase trixie "$OUT"', 'debootstrap');
-  const node = build('node', condaInstall('nodejs=22', '/opt/node'), 'micromamba');
+  const node = build('node', condaInstall('nodejs=26', '/opt/node'), 'micromamba');
   const kubernetes = build('kubernetes', condaInstall(KUBERNETES_PACKAGES, '/opt/kubernetes'), 'micromamba');
   const addNode = `mkdir -p "$OUT"/opt "$OUT"/usr/local/bin
     cp -a "${node}" "$OUT"/opt/node

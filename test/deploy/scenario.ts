@@ -8,7 +8,7 @@ import { SpawnedProcess } from '../support/spawned-process.ts';
 /** The contents of the tarball, which include the guides and examples/deploy/. */
 export const PACKAGE = '/input/package';
 /** The name under which the Containerfile expects its base image. */
-export const BASE_IMAGE = 'docker.io/library/node:22-alpine';
+export const BASE_IMAGE = 'docker.io/library/node:26-alpine';
 
 const SCRIPT_TIMEOUT_MS = 300_000;
 const unmatched = new Set(process.argv.slice(2));

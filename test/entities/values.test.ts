@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { EntityError } from '../../src/entities/errors.ts';
 import { decodeError, encodeError } from '../../src/entities/calls/sent-errors.ts';
 import { decodeValue, encodeValue } from '../../src/entities/values.ts';
@@ -10,7 +10,7 @@ import { budget } from '../budget.ts';
 const encode = (value: unknown): string => encodeValue(value, 'state', 1_000_000);
 
 describe('the encoding of entity values', () => {
-  it('restores every supported value, and never contains a separator', () => {
+  it('restores every supported value, and never contains a separator', async () => {
     const key = fc.oneof(fc.string(), fc.constantFrom('$', 'v', '__proto__', 'constructor', 'toJSON'));
     const values = [
       fc.string({ unit: 'binary' }),
@@ -28,7 +28,7 @@ describe('the encoding of entity values', () => {
         !['\0', '\n', '\t'].some((separator) => text.includes(separator)) && Buffer.from(text).toString() === text,
       );
     });
-    fc.assert(property, { numRuns: budget({ quick: 50, full: 3_000 }) });
+    await fc.assert(property, { numRuns: budget({ quick: 50, full: 3_000 }) });
   });
 
   it('writes plain data as plain JSON', () => {

@@ -1,6 +1,5 @@
 /** The cells of the matrix in which the manual's examples run. */
-
-export const NODE_RELEASES = ['20.9.0', '20.19.5', '22.24.0', '24.24.0', '26.15.1'] as const;
+import { LATEST_NODE, OLDEST_NODE } from '../tools/node-releases.ts';
 
 export interface Cell {
   readonly node: string;
@@ -12,7 +11,7 @@ export interface Cell {
   readonly placement: 'embedded' | 'remote';
 }
 
-export const CELLS: readonly Cell[] = NODE_RELEASES.flatMap((node) =>
+export const CELLS: readonly Cell[] = [OLDEST_NODE, LATEST_NODE].flatMap((node) =>
   (['plain', 'secured'] as const).flatMap((security) =>
     (['embedded', 'remote'] as const).map((placement) => ({ node, security, placement })),
   ),
@@ -27,20 +26,19 @@ export function appliesTo({ security, placement }: Cell, only: Restriction | und
   return (only?.security ?? security) === security && (only?.placement ?? placement) === placement;
 }
 
-/** The cells of the soak cover every Node.js release and every combination of security and placement. */
+/** The cells of the soak cover both Node.js releases and every combination of security and placement. */
 export const SOAK_CELLS: readonly Cell[] = [
-  { node: '20.9.0', security: 'plain', placement: 'embedded' },
-  { node: '20.19.5', security: 'secured', placement: 'embedded' },
-  { node: '22.24.0', security: 'plain', placement: 'remote' },
-  { node: '24.24.0', security: 'plain', placement: 'embedded' },
-  { node: '26.15.1', security: 'secured', placement: 'remote' },
+  { node: OLDEST_NODE, security: 'plain', placement: 'embedded' },
+  { node: LATEST_NODE, security: 'secured', placement: 'embedded' },
+  { node: LATEST_NODE, security: 'plain', placement: 'remote' },
+  { node: OLDEST_NODE, security: 'secured', placement: 'remote' },
 ];
 
-export const GATE_CELL: Cell = { node: '20.19.5', security: 'secured', placement: 'embedded' };
+export const GATE_CELL: Cell = { node: LATEST_NODE, security: 'secured', placement: 'embedded' };
 
 /**
  * Returns whether `word` selects the cell by its security, its placement, or a prefix of its Node.js version such as
- * `22` or `20.9`.
+ * `26.0`.
  */
 export function isNamed({ node, security, placement }: Cell, word: string): boolean {
   return word === security || word === placement || `${node}.`.startsWith(`${word}.`);

@@ -179,7 +179,7 @@ async function prepare(machine: Machine, project: string, cell: Cell, program: P
   if (cell.security === 'plain' || /from '(?:funknode|\.\.\/src)/u.test(text)) return `node ${built}`;
   // A gRPC client that does not use this package reads the certificate from files.
   const files = ['CACERT', 'KEY', 'CERT'].map((name) => `readPem(process.env.ETCDCTL_${name})`);
-  // grpc-js would send the IP address as the TLS server name, which Node.js 26 rejects. The certificate is still
+  // grpc-js would send the IP address as the TLS server name, which Node.js rejects. The certificate is still
   // checked against the address.
   const verify = `{ checkServerIdentity: (_, certificate) => checkServerIdentity('10.0.0.1', certificate) }`;
   const channel = `createSsl(${files.join(', ')}, ${verify}), { 'grpc.ssl_target_name_override': 'funknode' }`;

@@ -10,8 +10,8 @@ import type { Program } from './example-programs.ts';
 
 const COMPILER_OPTIONS = {
   module: 'nodenext',
-  target: 'es2023',
-  lib: ['es2023'],
+  target: 'es2025',
+  lib: ['es2025'],
   types: ['node'],
   strict: true,
   skipLibCheck: true,

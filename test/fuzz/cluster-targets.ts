@@ -105,7 +105,7 @@ function resealSnapshot(mutated: Uint8Array): Uint8Array {
   const header = view.getUint32(8);
   let at = 12 + header;
   if (at + 4 <= bytes.length) view.setUint32(at, crc32c(bytes.subarray(12, at)));
-  for (at += 4; at + 8 <= bytes.length; ) {
+  for (at += 4; at + 8 <= bytes.length;) {
     const size = view.getUint32(at);
     if (size === 0 || at + 8 + size > bytes.length) break;
     view.setUint32(at + 4, crc32c(bytes.subarray(at + 8, at + 8 + size)));

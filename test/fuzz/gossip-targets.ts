@@ -1,10 +1,10 @@
 /** Fuzz targets for the gossip decoders, each with its entry function and seed vectors. */
+import { crc32 } from 'node:zlib';
 import { EMPTY_BYTES, utf8 } from '../../src/base/bytes.ts';
 import { DecodeError } from '../../src/base/errors.ts';
 import { type Random, randomBelow } from '../../src/base/random.ts';
 import { lzwCompress, lzwDecompress } from '../../src/wire/lzw.ts';
 import { formatIpAddress } from '../../src/wire/memberlist/address.ts';
-import { crc32 } from '../../src/wire/memberlist/crc32.ts';
 import { type GossipGuard, guardPacket, guardStream, NO_GUARD } from '../../src/wire/memberlist/guard.ts';
 import { GuardedStream } from '../../src/wire/memberlist/guarded-stream.ts';
 import { encodeCompress } from '../../src/wire/memberlist/messages.ts';
@@ -65,7 +65,7 @@ function stream(
   random: Random,
   into: { push(bytes: Uint8Array): StreamProgress; readonly buffered: number },
 ): unknown {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const size = 1 + randomBelow(random, randomBelow(random, 8) === 0 ? bytes.length : 64);
     const progress = into.push(bytes.slice(at, at + size));
     at += size;

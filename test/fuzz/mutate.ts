@@ -184,7 +184,7 @@ interface Item {
  */
 function scanItems(bytes: Uint8Array, start: number): Item[] {
   const items: Item[] = [];
-  for (let at = start; at < bytes.length && items.length < 512; ) {
+  for (let at = start; at < bytes.length && items.length < 512;) {
     const size = headerSize(bytes, at);
     if (size === undefined) break;
     const tag = bytes[at] as number;

@@ -31,7 +31,7 @@ for (const version of ['1.10.12', '1.13.7', 'latest'])
         format: bundle ? 'cjs' : 'esm',
       });
     before(() => {
-      createPackedProject(project, ['--ignore-scripts', `@grpc/grpc-js@${version}`, '@types/node@20']);
+      createPackedProject(project, ['--ignore-scripts', `@grpc/grpc-js@${version}`, '@types/node@26']);
       writeFileSync(
         join(project, 'app.ts'),
         PROGRAM.replace(/(?:\.\.\/)+src\/(\w+)\.ts/g, 'funknode/$1').replace('/index', ''),

@@ -1,4 +1,4 @@
-/** Tests that the tarball's programs start on several releases of Node.js 20, and on arm64. */
+/** Tests that the tarball's programs start on the oldest supported Node.js, and on arm64. */
 import assert from 'node:assert/strict';
 import { type SpawnSyncReturns, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,11 +8,9 @@ import { skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
-import { nodeBinary } from '../tools/node-releases.ts';
+import { LATEST_NODE, nodeBinary, OLDEST_NODE } from '../tools/node-releases.ts';
 import { createPackedProject } from './packed-project.ts';
 
-const RELEASES = ['20.9.0', '20.18.3', '20.19.5', '20.20.1'] as const;
-const ARM_RELEASE = '20.20.2';
 const EXIT_UNREACHABLE = 3;
 const EXIT_TIMED_OUT = 4;
 const TIMEOUT_MS = 300_000;
@@ -93,11 +91,11 @@ async function assertStarts(node: readonly string[]): Promise<void> {
 }
 
 describe('the programs in the tarball', () => {
-  for (const release of RELEASES) it(`start on Node.js ${release}`, () => assertStarts([nodeBinary(release)]));
+  it(`start on Node.js ${OLDEST_NODE}`, () => assertStarts([nodeBinary(OLDEST_NODE)]));
 
   const isArm = process.arch === 'arm64';
   it('start on arm64', { skip: !isArm && skipWithout('qemu-aarch64') }, () => {
     const emulator = isArm ? [] : ['qemu-aarch64', '-L', '/usr/aarch64-linux-gnu'];
-    return assertStarts([...emulator, nodeBinary(ARM_RELEASE, 'arm64')]);
+    return assertStarts([...emulator, nodeBinary(LATEST_NODE, 'arm64')]);
   });
 });

@@ -53,7 +53,7 @@ export function exampleSource(end = 'void example();'): string {
 }
 
 export function exampleScript(format: 'cjs' | 'esm', end?: string): string {
-  return transformSync(exampleSource(end), { loader: 'ts', format, target: 'node20' }).code;
+  return transformSync(exampleSource(end), { loader: 'ts', format, target: 'node26' }).code;
 }
 
 /**

@@ -9,7 +9,7 @@ import { before, describe, it } from 'node:test';
 import { brotliDecompressSync, gunzipSync } from 'node:zlib';
 import { buildSync } from 'esbuild';
 import { IS_SOAK } from '../budget.ts';
-import { nodeBinary } from '../tools/node-releases.ts';
+import { nodeBinary, OLDEST_NODE } from '../tools/node-releases.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import {
   assertExampleRuns,
@@ -35,7 +35,7 @@ const entries: readonly string[] = Object.keys(exports)
 
 // TypeScript 5 is needed because TypeScript 7 does not support the module resolution that `module: commonjs` implies.
 // It is slow, so only the soak runs it.
-before(() => createPackedProject(project, [...(IS_SOAK ? ['typescript@5.9.3'] : []), '@types/node@20.19.43']));
+before(() => createPackedProject(project, [...(IS_SOAK ? ['typescript@5.9.3'] : []), '@types/node@26.6.13']));
 
 function installedFiles(): string[] {
   return readdirSync(installed, { recursive: true, encoding: 'utf8' }).filter(
@@ -143,7 +143,7 @@ describe('the package', () => {
 });
 
 describe('require and import', () => {
-  it('return the same objects under the same names on Node.js 20.9', async () => {
+  it('return the same objects under the same names on the oldest Node.js', async () => {
     const script = `import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 const require = createRequire(import.meta.url);
@@ -162,23 +162,23 @@ for (const entry of ${JSON.stringify(entries)}) {
 assert.ok(require('funknode/recipes').LostError.prototype instanceof seen.get('FunkError'));
 console.log(seen.size, typeof globalThis.require);`;
     writeFiles(project, { 'both.mjs': script });
-    assert.match(await run(project, [nodeBinary('20.9.0'), 'both.mjs']), /^\d{2,} undefined\n$/);
+    assert.match(await run(project, [nodeBinary(OLDEST_NODE), 'both.mjs']), /^\d{2,} undefined\n$/);
   });
 
-  it('run the example from CommonJS on Node.js 20.9, with no package loaded by a running node', async () => {
+  it('run the example from CommonJS on the oldest Node.js, with no package loaded by a running node', async () => {
     writeFiles(project, { 'example.cjs': exampleScript('cjs') });
-    const command = ['env', `NODE_OPTIONS=${latePackageProbe(project)}`, nodeBinary('20.9.0'), 'example.cjs'];
+    const command = ['env', `NODE_OPTIONS=${latePackageProbe(project)}`, nodeBinary(OLDEST_NODE), 'example.cjs'];
     assertNoLatePackages(await assertExampleRuns(project, command));
   });
 
   if (IS_SOAK)
-    it('report the required version on Node.js 18', async () => {
-      const message = /requires at least Node\.js 20\.9\.0, .* this runtime is Node\.js 18\.20\.8/;
+    it('report the required version on Node.js 20', async () => {
+      const message = /requires at least Node\.js 26\.0\.0, .* this runtime is Node\.js 20\.20\.2/;
       for (const args of [
         ['-e', "require('funknode')"],
         ['node_modules/.bin/funknode', '--version'],
       ])
-        await assert.rejects(run(project, [nodeBinary('18.20.8'), ...args]), message);
+        await assert.rejects(run(project, [nodeBinary('20.20.2'), ...args]), message);
     });
 });
 

@@ -44,7 +44,6 @@ describe('the installed package', { skip: skipWithoutPreload() || skipWithoutNam
   describe('in a root file system with no shell, flock, passwd or HOME', () => {
     before(() => {
       const libraries = execFileSync('ldd', [process.execPath], { encoding: 'utf8' }).match(/\/\S+/g) ?? [];
-      // On Node.js 22 and 24, `cpSync` with `dereference` mistakes a link to a file for a directory.
       execFileSync('cp', ['--parents', '--dereference', ...libraries, root]);
       cpSync(process.execPath, join(root, 'node'));
       for (const name of ['proc', 'data']) mkdirSync(join(root, name));

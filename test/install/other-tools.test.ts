@@ -64,7 +64,7 @@ describe('the example', () => {
 
   it('runs in a NestJS 10 project created by `nest new`', async () => {
     const nestjs = ['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@10.4.15`);
-    const others = ['@nestjs/cli@10.4.9', 'reflect-metadata@0.2.2', '@types/node@20.19.43'];
+    const others = ['@nestjs/cli@10.4.9', 'reflect-metadata@0.2.2', '@types/node@26.6.13'];
     const parent = createProject('nestjs', [...nestjs, ...others], {});
     const nest = [NODE, join(parent, 'node_modules/@nestjs/cli/bin/nest.js')];
     await run(parent, [...nest, 'new', 'shop', '--skip-install', '--skip-git', '--package-manager', 'npm']);

@@ -78,7 +78,7 @@ async function assertUsable(project: string): Promise<void> {
     '--module',
     'nodenext',
     '--target',
-    'es2023',
+    'es2025',
     '--types',
     'node',
     '--skipLibCheck',

@@ -71,7 +71,7 @@ describe('readers of one cluster', { timeout: 240_000 }, () => {
     await ended.next();
     const last = ended.next();
     await service.stop();
-    for (let change = await last; change.done !== true; ) change = await ended.next();
+    for (let change = await last; change.done !== true;) change = await ended.next();
     for await (const { members } of outside.clusterStates({ signal: timeoutSignal() })) {
       if (members.every((one) => one.name !== service.id || one.status !== 'alive')) break;
     }

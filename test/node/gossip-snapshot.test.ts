@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Member } from '../../src/model/gossip/member.ts';
 import { GossipSnapshot } from '../../src/node/gossip-snapshot.ts';
 import { readSnapshot, snapshotLine, formatSnapshot } from '../../src/wire/serf/snapshot-file.ts';
@@ -51,10 +51,10 @@ describe('a snapshot file', () => {
     assert.equal(readSnapshot(text, keep).skipped, 2);
   });
 
-  it('is read without errors or phantom members when it is truncated or contains arbitrary bytes', () => {
+  it('is read without errors or phantom members when it is truncated or contains arbitrary bytes', async () => {
     for (let at = 0; at <= captured.length; at++)
       for (const name of names(captured.slice(0, at))) assert.match(name, /^n[123]$/);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => {
         const { members, times } = readSnapshot(text, keep);
         assert.ok(members.size <= text.length && times.member >= 0);

@@ -102,7 +102,7 @@ export class SerfOnSockets {
   #serve(stream: StreamId, socket: Socket): void {
     let failure: string | undefined;
     this.#streams.set(stream, socket);
-    socket.on('data', (bytes) => this.give({ kind: 'streamBytes', stream, bytes }));
+    socket.on('data', (bytes: Buffer) => this.give({ kind: 'streamBytes', stream, bytes }));
     socket.on('error', (error) => {
       failure = error.message;
     });

@@ -1,7 +1,7 @@
 /** Tests that writes to one key keep up and stay in order on a distant store, in simulated time. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Coordination, StoreRefusedError } from '../../src/recipes.ts';
 import { reading } from '../../src/recipes/store/store.ts';
 import { budget, TEST_SEED } from '../budget.ts';
@@ -90,7 +90,7 @@ for (const [name, [prefix, open]] of Object.entries(WRITERS))
 
     it('reach a watcher once each and in order, when requests overtake each other or responses are lost', async () => {
       const fates = fc.array(fc.constantFrom<Fate>(0, 0, 0, 5, 40, 'response lost'), { minLength: 50 });
-      const property = fc.asyncProperty(fates, async (faults) => {
+      const property = fc.property(fates, async (faults) => {
         await using world = new FakeWorld();
         const write = await finish(world, open(distant(world, 10, [...faults]).shared));
         const seen = watch(world, prefix);
@@ -102,7 +102,7 @@ for (const [name, [prefix, open]] of Object.entries(WRITERS))
 
     it('need far fewer round trips than calls if the store shuffles the requests that arrive together', async () => {
       await using world = new FakeWorld();
-      const fates = fc.sample(fc.constantFrom(0, 5, 10), { seed: TEST_SEED, numRuns: 2_000 });
+      const fates = await fc.sample(fc.constantFrom(0, 5, 10), { seed: TEST_SEED, numRuns: 2_000 });
       const write = await finish(world, open(distant(world, 200, fates).shared));
       const seen = watch(world, prefix);
       const startedAt = Date.now();

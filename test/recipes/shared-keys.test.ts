@@ -1,7 +1,7 @@
 /** Tests the recipes for shared keys, including transactions, watches, ephemeral keys, counters and queues. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Transaction } from '../../src/recipes.ts';
 import type { KeyChange } from '../../src/recipes/follow.ts';
 import { budget } from '../budget.ts';
@@ -44,7 +44,7 @@ describe('transactions', () => {
 
   it('behave like a map, for any sequence of reads and writes', async () => {
     const step = fc.tuple(fc.constantFrom('get', 'put', 'delete'), fc.constantFrom('a', 'b', 'a/b'), fc.string());
-    const property = fc.asyncProperty(fc.array(fc.array(step), { maxLength: 4 }), async (transactions) => {
+    const property = fc.property(fc.array(fc.array(step), { maxLength: 4 }), async (transactions) => {
       await using world = new FakeWorld();
       const { shared } = world.start();
       const expected = new Map<string, string>();

@@ -136,7 +136,7 @@ for (const leaseMs of [900, 6_000])
           mustBecome(simulation, 'the tag', () => (waitsFor.every(knows) ? undefined : 'it has not arrived'), 120_000);
         };
         setZone('d');
-        for (const end = simulation.now + 2_000; simulation.now < end; )
+        for (const end = simulation.now + 2_000; simulation.now < end;)
           for (const machine of simulation.machines)
             for (const operation of [putOperation('k', 'v'), getOperation('k')])
               assert.equal(callStore(simulation, machine, store(operation), 1_000).kind, 'done');

@@ -1,7 +1,7 @@
 /** Tests the state of tasks, stored sets, pauses and stalls in test clusters. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { hostOf } from '../../src/api/node-host.ts';
 import { pauseTask } from '../../src/api/task-store.ts';
 import type { FunkNode } from '../../src/index.ts';
@@ -181,7 +181,7 @@ describe('a stored set', () => {
     const cluster = await start(t, { setup: (node) => void runTasks(node, 'checks', 'stored', task) });
     const expected = new Map<string, number>();
     const edits = fc.array(fc.tuple(fc.nat(9), fc.nat(3)), { minLength: 3, maxLength: 12 });
-    for (const [round, batch] of fc.sample(edits, 8).entries()) {
+    for (const [round, batch] of (await fc.sample(edits, { numRuns: 8 })).entries()) {
       const victim = cluster.nodes[round % 3] ?? assert.fail();
       if (round % 2 === 1) await cluster.partition(victim);
       const store = taskStore(cluster.leader, 'checks');

@@ -1,11 +1,5 @@
 /** Generates the API reference, with one page for each entry point, from the package's declarations and their JSDoc. */
-import {
-  type Checker,
-  SignatureKind,
-  SymbolFlags,
-  type Symbol as TypeSymbol,
-  type Type,
-} from 'typescript/unstable/sync';
+import { type Checker, SignatureKind, SymbolFlags, type Symbol as TypeSymbol, type Type } from 'typescript/sync';
 import { COMMON_OPTIONS } from '../../cmd/funknode/help.ts';
 import { withPublicApi } from './public-api.ts';
 

@@ -104,7 +104,7 @@ async function* runProcess(paths: readonly string[], timeoutMs: number): AsyncGe
   process.off('exit', onExit);
 }
 
-/** Writes a program that runs the files, because `run()` cannot pass arguments on Node.js 20. Returns its path. */
+/** Writes a program that runs the files. Returns its path. */
 function writeSharedProgram(paths: readonly string[]): string {
   const program = join(tempDir('shared'), 'shared-process.mjs');
   const url = JSON.stringify(new URL('shared-process.js', import.meta.url));
@@ -151,7 +151,6 @@ export function formatCounts({ counts, events }: FileResult): string {
  * detail.
  */
 export async function formatEvents({
-  name,
   events,
 }: FileResult): Promise<{ readonly tests: string; readonly failures: string }> {
   const reporter = new spec();
@@ -161,11 +160,8 @@ export async function formatEvents({
   reporter.on('data', (piece: Buffer | string) => {
     texts[part] += piece.toString();
   });
-  // In later versions of Node.js, a summary event makes the reporter print the failures and then discard them.
-  for (const { type, data } of events.filter((event) => event.type !== 'test:summary')) {
-    // Node.js 20.9 reports a crashed process without the file that its reporter requires.
-    reporter.write({ type, data: { ...data, file: data.file ?? name } });
-  }
+  // A summary event makes the reporter print the failures and then discard them.
+  for (const event of events) if (event.type !== 'test:summary') reporter.write(event);
   await new Promise(setImmediate);
   part = 'failures';
   reporter.end();

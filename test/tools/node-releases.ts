@@ -8,8 +8,12 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { npmOnline } from './network-isolation.ts';
 
+/** The range of supported releases. */
+export const OLDEST_NODE = '26.0.0';
+export const LATEST_NODE = '26.15.1';
+
 /**
- * Returns the path of the binary, in a directory that contains nothing else. `version` must be exact, such as `20.9.0`.
+ * Returns the path of the binary, in a directory that contains nothing else. `version` must be exact, such as `26.0.0`.
  */
 export function nodeBinary(version: string, arch: string = process.arch): string {
   const cache = process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache');

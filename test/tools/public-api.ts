@@ -1,7 +1,7 @@
 /** Opens the package's declaration files in the compiler. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { API, type Checker, type Symbol as TypeSymbol } from 'typescript/unstable/sync';
+import { API, type Checker, type Symbol as TypeSymbol } from 'typescript/sync';
 import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from './source-tree.ts';
 
@@ -24,7 +24,7 @@ export function withPublicApi<T>(
   writeFileSync(config, JSON.stringify({ compilerOptions, files }));
   const api = new API({ cwd: ROOT });
   try {
-    const [project] = api.updateSnapshot({ openProject: config }).getProjects();
+    const [project] = api.createSnapshot({ openProjects: [config] }).getProjects();
     if (project === undefined) throw new Error('the compiler did not open the declarations');
     const { checker, program } = project;
     const entryPoints = new Map<string, readonly TypeSymbol[]>();

@@ -7,7 +7,7 @@ import {
   type Symbol as TypeSymbol,
   SymbolFlags,
   type Type,
-} from 'typescript/unstable/sync';
+} from 'typescript/sync';
 import { withPublicApi } from './public-api.ts';
 
 export interface PublicOption {

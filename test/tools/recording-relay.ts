@@ -39,7 +39,7 @@ export class RecordingRelay implements Disposable {
 
   #join(from: Socket, to: Socket): void {
     this.#sockets.add(from);
-    from.on('data', (bytes) => {
+    from.on('data', (bytes: Buffer) => {
       this.#seen.push(bytes);
       to.write(bytes);
     });

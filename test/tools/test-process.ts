@@ -56,7 +56,7 @@ export async function prepareFile(file: string): Promise<void> {
     writeFileSync(join(directory, PID_FILE), String(process.pid));
   }
   if (!readFileSync(file, 'utf8').includes("from 'fast-check'")) return;
-  const { default: fc } = await import('fast-check');
+  const fc = await import('fast-check');
   fc.configureGlobal({ seed: TEST_SEED });
 }
 

@@ -1,6 +1,7 @@
-/** Checks that the workflows cover the whole soak and every supported version of Node.js. */
+/** Checks that the workflows cover the whole soak and the oldest supported Node.js. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { OLDEST_NODE } from './node-releases.ts';
 import { isInPart, parsePart } from './soak-parts.ts';
 import { readTracked } from './source-tree.ts';
 import { testFiles } from './test-files.ts';
@@ -16,9 +17,8 @@ it('the nightly workflow runs every test file in exactly one part', () => {
   for (const { name } of testFiles()) assert.equal(parts.filter((part) => isInPart(name, part)).length, 1, name);
 });
 
-it('the workflow runs npm test on the versions of Node.js that the README supports', () => {
-  assert.deepEqual(
-    listIn('.github/workflows/ci.yml', /node: \[.*\]/),
-    listIn('README.md', /(?:\d+, )+\d+ and \d+ are supported/),
-  );
+it('the workflow and the tests use the oldest Node.js that the package supports', () => {
+  const { engines } = JSON.parse(readTracked('package.json').text) as { engines: { node: string } };
+  assert.equal(`${engines.node}.0.0`, `>=${OLDEST_NODE}`);
+  assert.ok(readTracked('.github/workflows/ci.yml').text.includes(`node: ['${OLDEST_NODE}', `));
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeBase64, encodeBase64 } from '../../src/base/base64.ts';
 import { utf8 } from '../../src/base/bytes.ts';
 import { SeededRandom } from '../../src/base/random.ts';
@@ -149,7 +149,7 @@ describe('the packet guard', () => {
     assert.equal(reasonOf(fromHex('f404626c75'), labelling), 'badLabel');
   });
 
-  it('detects any modification of an encrypted packet, and never throws for mutated ones', () => {
+  it('detects any modification of an encrypted packet, and never throws for mutated ones', async () => {
     const seeds = ['udp-encrypted.json', 'labels-new-memberlist.json'].flatMap((file) =>
       vectors<{ readonly vectors: readonly { id: string; scenario?: string; hex?: string }[] }>(file).vectors.flatMap(
         ({ id, scenario, hex: wire }) => {
@@ -165,7 +165,7 @@ describe('the packet guard', () => {
       cut: fc.nat(3_000),
       isLax: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(mutation, ({ seed, edits, cut, isLax }) => {
         const { bytes: whole, guard } = seeds[seed] as (typeof seeds)[number];
         const bytes = whole.slice(0, cut < whole.length ? cut : undefined);
@@ -236,14 +236,14 @@ describe('the stream guard', () => {
     assert.equal(hollow.kind === 'failed' && hollow.failure.reason, 'empty');
   });
 
-  it('never throws for mutated bytes, however they are split', () => {
+  it('never throws for mutated bytes, however they are split', async () => {
     const random = new SeededRandom(8);
     const wire = guardStream(message, guard, 'dialed', random);
     const mutation = fc.record({
       edits: fc.array(fc.tuple(fc.nat(80), fc.integer({ min: 1, max: 255 })), { minLength: 1, maxLength: 4 }),
       piece: fc.integer({ min: 1, max: 90 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(mutation, ({ edits, piece }) => {
         const bytes = wire.slice();
         for (const [at, flip] of edits) bytes[at % bytes.length] = (bytes[at % bytes.length] ?? 0) ^ flip;
@@ -259,8 +259,8 @@ describe('the stream guard', () => {
 });
 
 describe('keys in text form', () => {
-  it('use standard base64 with padding, as in Go', () => {
-    fc.assert(
+  it('use standard base64 with padding, as in Go', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         const text = encodeBase64(bytes);
         assert.equal(text, Buffer.from(bytes).toString('base64'));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DecodeError } from '../../src/base/errors.ts';
 import { lzwCompress, lzwDecompress } from '../../src/wire/lzw.ts';
 import { fromHex, hex, reportVectors, vectors } from '../vectors.ts';
@@ -55,11 +55,11 @@ describe('LZW', () => {
     reportVectors(t, 'lzw', `${pairs.length} read, ${pairs.length} written byte for byte`);
   });
 
-  it('round-trips arbitrary input', () => {
+  it('round-trips arbitrary input', async () => {
     const repetitive = fc
       .tuple(fc.uint8Array({ minLength: 1, maxLength: 40 }), fc.nat(400))
       .map(([piece, times]) => Uint8Array.from(Array.from({ length: times }, () => [...piece]).flat()));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 6_000 }), repetitive), (input) => {
         assert.deepEqual(lzwDecompress(lzwCompress(input), MEBIBYTE), input);
       }),
@@ -80,8 +80,8 @@ describe('LZW', () => {
     assert.equal(lzwDecompress(bomb, MEBIBYTE).length, MEBIBYTE);
   });
 
-  it('returns a value or throws a DecodeError for arbitrary bytes', () => {
-    fc.assert(
+  it('returns a value or throws a DecodeError for arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         try {
           assert.ok(lzwDecompress(bytes, 4_096).length <= 4_096);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { concatBytes } from '../../src/base/bytes.ts';
 import { lzwCompress } from '../../src/wire/lzw.ts';
 import { type GossipGuard, NO_GUARD, openStream, readLabel, sealStream } from '../../src/wire/memberlist/guard.ts';
@@ -257,7 +257,7 @@ describe('a stream', () => {
     assert.equal(decodeByByte(unsorted.finish()).kind, 'message');
   });
 
-  it('of mutated bytes yields a message, a failure or a request for more data, but never throws', () => {
+  it('of mutated bytes yields a message, a failure or a request for more data, but never throws', async () => {
     const seeds = [
       ...vectors<{ readonly vectors: readonly TcpVector[] }>('tcp-push-pull.json').vectors,
       ...vectors<{ readonly vectors: readonly TcpVector[] }>('tcp-ping.json').vectors,
@@ -271,7 +271,7 @@ describe('a stream', () => {
       near: fc.boolean(),
       piece: fc.integer({ min: 1, max: 3_000 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(mutation, ({ seed, edits, near, piece }) => {
         const bytes = concatBytes([seeds[seed] as Uint8Array]);
         // Half of the edits target the first bytes, which hold lengths and types.

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { concatBytes, utf8 } from '../../src/base/bytes.ts';
 import { parseIpAddress, formatIpAddress } from '../../src/wire/memberlist/address.ts';
-import { crc32 } from '../../src/wire/memberlist/crc32.ts';
 import {
   TYPE_COMPOUND,
   TYPE_COMPRESS,
@@ -366,7 +365,7 @@ describe('a packet', () => {
     assert.equal(decodePacket(hollow).failures[0]?.reason, 'badCompression');
   });
 
-  it('of mutated bytes yields a bounded number of messages and failures, and never throws', () => {
+  it('of mutated bytes yields a bounded number of messages and failures, and never throws', async () => {
     const seeds = [...vectors<{ readonly vectors: readonly UdpVector[] }>('udp-plain.json').vectors]
       .concat(vectors<{ readonly vectors: readonly UdpVector[] }>('udp-compressed.json').vectors)
       .map((vector) => fromHex(vector.hex));
@@ -376,7 +375,7 @@ describe('a packet', () => {
       edits: fc.array(fc.tuple(fc.nat(2_000), fc.nat(255)), { maxLength: 6 }),
       cut: fc.nat(2_000),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(mutation, ({ seed, strip, edits, cut }) => {
         const whole = seeds[seed] as Uint8Array;
         // Strip the checksum, which would otherwise reject every edit before the message is decoded.
@@ -415,8 +414,8 @@ describe('addresses', () => {
     assert.equal(hex(parseIpAddress('::ffff:10.0.0.1') ?? new Uint8Array(0)), '00000000000000000000ffff0a000001');
   });
 
-  it('round-trip through their text form', () => {
-    fc.assert(
+  it('round-trip through their text form', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (bytes) => {
         const host = formatIpAddress(bytes) as string;
         const back = parseIpAddress(host) as Uint8Array;
@@ -444,9 +443,5 @@ describe('small messages', () => {
       encodeAck({ kind: 'ack', sequence: 1, payload: undefined }),
       encodeAck({ kind: 'ack', sequence: 1, payload: new Uint8Array(0) }),
     );
-  });
-
-  it('use the same CRC-32 as zlib', () => {
-    assert.equal(crc32(utf8('123456789')), 0xcbf43926);
   });
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DecodeError } from '../../src/base/errors.ts';
 import { MsgpackReader, NeedMoreBytes, type MsgpackValue } from '../../src/wire/msgpack/reader.ts';
 import { MsgpackWriter } from '../../src/wire/msgpack/writer.ts';
@@ -93,7 +93,7 @@ describe('msgpack', () => {
     }
   });
 
-  it('round-trips any value, and requests more bytes wherever the input is truncated', () => {
+  it('round-trips any value, and requests more bytes wherever the input is truncated', async () => {
     const leaf = fc.oneof(
       fc.integer(),
       fc.maxSafeInteger(),
@@ -104,7 +104,7 @@ describe('msgpack', () => {
     const { tree } = fc.letrec<{ tree: MsgpackValue }>((tie) => ({
       tree: fc.oneof({ depthSize: 'small', withCrossShrink: true }, leaf, fc.array(tie('tree'), { maxLength: 20 })),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(tree, (value) => {
         const out = new MsgpackWriter();
         writeAny(out, value);
@@ -161,9 +161,9 @@ describe('msgpack', () => {
     assert.throws(() => new MsgpackReader(fromHex('91'.repeat(100_000))).skip(), NeedMoreBytes);
   });
 
-  it('returns a value or throws a DecodeError for every mutated input', () => {
+  it('returns a value or throws a DecodeError for every mutated input', async () => {
     const whole = primitives.map((vector) => fromHex(vector.wire_hex)).filter((bytes) => bytes.length < 300);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom(...whole),
         fc.array(fc.tuple(fc.nat(299), fc.nat(255)), { maxLength: 6 }),

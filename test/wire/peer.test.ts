@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DecodeError } from '../../src/base/errors.ts';
 import { randomBelow, SeededRandom } from '../../src/base/random.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, ShardId, Term } from '../../src/model/ids.ts';
@@ -147,10 +147,10 @@ const message: fc.Arbitrary<PeerMessage> = fc.oneof(
 );
 const frame: fc.Arbitrary<PeerFrame> = record({ clusterId: maybe(clusterId), from: member, to: member, message });
 
-it('rejects a load report with a shard, a load or a duration that is out of bounds', () => {
+it('rejects a load report with a shard, a load or a duration that is out of bounds', async () => {
   const valid = { shardCount: 4, spanMs: 5_000, shards: Uint16Array.of(3), loads: Float64Array.of(1) };
   const loads = [Number.NaN, -1, Number.POSITIVE_INFINITY].map((load) => ({ loads: Float64Array.of(load) }));
-  const [envelope] = fc.sample(frame, 1) as [PeerFrame];
+  const [envelope] = (await fc.sample(frame, { numRuns: 1 })) as [PeerFrame];
   for (const wrong of [...loads, { shardCount: 3 }, { shardCount: 65_536 }, { spanMs: 0 }]) {
     const report = { ...valid, ...wrong };
     const encoded = encodePeerFrame({ ...envelope, message: { kind: 'load', report, relayFor: undefined } });
@@ -235,21 +235,21 @@ function refusals(samples: readonly Uint8Array[], decode: (bytes: Uint8Array) =>
 }
 
 describe('peer frames', () => {
-  it('round-trip', () => {
-    fc.assert(
+  it('round-trip', async () => {
+    await fc.assert(
       fc.property(frame, (one) => assert.deepEqual(decodePeerFrame(encodePeerFrame(one)), one)),
       { numRuns: 1_000 },
     );
   });
 
-  it('are rejected if they have a different version', () => {
-    const other = encodePeerFrame(fc.sample(frame, { numRuns: 1, seed: 1 })[0] as PeerFrame);
+  it('are rejected if they have a different version', async () => {
+    const other = encodePeerFrame((await fc.sample(frame, { numRuns: 1, seed: 1 }))[0] as PeerFrame);
     other[0] = 2;
     assert.throws(() => decodePeerFrame(other), DecodeError);
   });
 
-  it('are rejected if they have trailing bytes', () => {
-    fc.assert(
+  it('are rejected if they have trailing bytes', async () => {
+    await fc.assert(
       fc.property(frame, (one) => {
         const long = Uint8Array.from([...encodePeerFrame(one), 0]);
         assert.throws(() => decodePeerFrame(long), DecodeError);
@@ -257,8 +257,8 @@ describe('peer frames', () => {
     );
   });
 
-  it(`throw only DecodeError across ${MUTATIONS} mutations`, () => {
-    const samples = fc.sample(frame, { numRuns: 200, seed: 7 }).map(encodePeerFrame);
+  it(`throw only DecodeError across ${MUTATIONS} mutations`, async () => {
+    const samples = (await fc.sample(frame, { numRuns: 200, seed: 7 })).map(encodePeerFrame);
     assert.ok(refusals(samples, decodePeerFrame) > MUTATIONS / 10);
   });
 
@@ -276,8 +276,8 @@ describe('peer frames', () => {
 });
 
 describe('commands', () => {
-  it('round-trip', () => {
-    fc.assert(
+  it('round-trip', async () => {
+    await fc.assert(
       fc.property(command, (one) => assert.deepEqual(decodeCommand(encodeCommand(one)), one)),
       { numRuns: 1_000 },
     );
@@ -305,8 +305,8 @@ describe('commands', () => {
     );
   });
 
-  it(`throw only DecodeError across ${MUTATIONS} mutations`, () => {
-    const samples = fc.sample(command, { numRuns: 200, seed: 8 }).map(encodeCommand);
+  it(`throw only DecodeError across ${MUTATIONS} mutations`, async () => {
+    const samples = (await fc.sample(command, { numRuns: 200, seed: 8 })).map(encodeCommand);
     refusals(samples, decodeCommand);
   });
 });

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { concatBytes } from '../../src/base/bytes.ts';
 import { MsgpackReader, type MsgpackValue } from '../../src/wire/msgpack/reader.ts';
 import { encodeRpcResponse, type RpcBody } from '../../src/wire/serf/rpc-response.ts';
@@ -105,7 +105,7 @@ describe('the Serf agent RPC codec', () => {
     const seen = new Set<string>();
     for (const { hex: text, objects } of requests) {
       let bytes = fromHex(text);
-      for (let at = 0; at < objects.length; ) {
+      for (let at = 0; at < objects.length;) {
         const header = objects[at] as { readonly Command: string; readonly Seq: number };
         const reading = readRpcRequest(bytes);
         seen.add(header.Command);
@@ -171,7 +171,7 @@ describe('the Serf agent RPC codec', () => {
     }
   });
 
-  it('never throws for arbitrary bytes, including mutated requests', () => {
+  it('never throws for arbitrary bytes, including mutated requests', async () => {
     const originals = requests.map(({ hex: text }) => fromHex(text));
     const mutated = fc
       .tuple(fc.constantFrom(...originals), fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 }))))
@@ -181,7 +181,7 @@ describe('the Serf agent RPC codec', () => {
         return bytes;
       });
     const kinds = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(mutated, fc.uint8Array({ maxLength: 200 })), (bytes) => {
         const reading = readRpcRequest(bytes);
         kinds.add(reading.kind);

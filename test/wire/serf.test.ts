@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MsgpackWriter } from '../../src/wire/msgpack/writer.ts';
 import { decodeFilter, encodeFilter } from '../../src/wire/serf/filters.ts';
 import {
@@ -198,12 +198,12 @@ describe('Serf filters', () => {
 });
 
 describe('malformed Serf messages', () => {
-  it('never make any decoder throw, across 20,000 mutations of real messages', () => {
+  it('never make any decoder throw, across 20,000 mutations of real messages', async () => {
     const whole = [...all.map((vector) => vector.hex), ...stateVectors().slice(0, 5)]
       .map(fromHex)
       .filter((b) => b.length > 0);
     const change = fc.tuple(fc.nat(4000), fc.nat(255), fc.constantFrom('set', 'cut', 'insert'));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...whole), fc.array(change, { minLength: 1, maxLength: 6 }), (original, changes) => {
         let bytes = Array.from(original);
         for (const [at, byte, how] of changes) {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { META_ORDER, TAG_SET } from '../../src/model/gossip/tags.ts';
 import {
   checkTags,
@@ -75,12 +75,12 @@ describe('tags that exceed the gossip metadata', () => {
     assert.deepEqual(META_ORDER.slice(0, 5), ['meta.serviceName', 'ep.raft', 'fn.stamp', 'fn.role', 'fn.cid']);
   });
 
-  it('never overflow the metadata, and always produce the same metadata for the same tags', () => {
+  it('never overflow the metadata, and always produce the same metadata for the same tags', async () => {
     const tag = fc.tuple(
       fc.string({ maxLength: 40, unit: 'grapheme' }),
       fc.string({ maxLength: 300, unit: 'grapheme' }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(tag, { maxLength: 40 }), (entries) => {
         const tags = new Map([...OWN, ...entries.filter(([name]) => name !== TAG_SET)]);
         if (checkTags(tags, LIMIT) !== undefined) return;

@@ -212,7 +212,7 @@ export async function rotateCa(dropOldCa: boolean, options: GlobalOptions): Prom
     if (!options.json) printLine(text);
   };
   let response = await step({}, options);
-  for (let since = Date.now(); !isComplete(response, dropOldCa); ) {
+  for (let since = Date.now(); !isComplete(response, dropOldCa);) {
     const { phase, exchange, waitingFor } = response;
     if (waitingFor.length > 0 && Date.now() - since > PHASE_TIMEOUT_MS)
       throw notReady(phase, await locate(waitingFor, options));

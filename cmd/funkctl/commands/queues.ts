@@ -231,7 +231,7 @@ async function* scanKeys(
   skippedAfter: (last: string) => string | undefined,
 ): AsyncGenerator<string, void, undefined> {
   const all = prefixRange(Buffer.from(prefix));
-  for (let key = all.key; ; ) {
+  for (let key = all.key; ;) {
     const { kvs, more } = await kv.range({ key, end: all.rangeEnd }, { ...call, limit: PAGE_KEYS, keysOnly: true });
     for (const { keyText } of kvs) yield keyText;
     const last = kvs.at(-1);

@@ -78,7 +78,7 @@ function refusal(directory: string, cause: unknown): ConfigError {
  */
 export async function stopWhenPermitted(node: FunkNode, log: Log, signal: AbortSignal): Promise<void> {
   log.say('info', 'upgrade', 'SIGUSR2: this node will stop as soon as the cluster permits a restart');
-  for (let lastLogged = ''; ; ) {
+  for (let lastLogged = ''; ;) {
     const refusal = await permitRefusal(node);
     signal.throwIfAborted();
     if (refusal === undefined) break;

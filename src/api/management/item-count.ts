@@ -31,23 +31,19 @@ export function checkItemCount(type: protobuf.Type, bytes: Uint8Array): void {
 function itemsLeft(type: protobuf.Type, reader: protobuf.Reader, end: number, budget: number): number {
   let left = budget;
   while (reader.pos < end && left >= 0) {
-    const tag = reader.uint32();
+    const tag = reader.tag();
     const field = type.fieldsById[tag >>> 3]?.resolve();
-    const nested = field?.resolvedType instanceof protobuf.Type && !field.map ? field.resolvedType : undefined;
     const isList = field?.repeated === true;
-    // The decoder goes by the declared type, whichever wire type the tag has.
-    if (nested !== undefined) left = itemsLeft(nested, reader, reader.uint32() + reader.pos, left - 1);
-    else if (isList && field.type !== 'string' && field.type !== 'bytes' && (tag & 7) === LENGTH_DELIMITED)
-      for (const listEnd = reader.uint32() + reader.pos; reader.pos < listEnd && left >= 0; left--) reader.skip();
+    // The decoder skips a field whose tag has the wrong wire type.
+    const delimited = (tag & 7) === LENGTH_DELIMITED ? field : undefined;
+    if (delimited?.resolvedType instanceof protobuf.Type && !delimited.map)
+      left = itemsLeft(delimited.resolvedType, reader, reader.size() + reader.pos, left - 1);
+    else if (isList && delimited !== undefined && delimited.type !== 'string' && delimited.type !== 'bytes')
+      for (const listEnd = reader.size() + reader.pos; reader.pos < listEnd && left >= 0; left--) reader.skip();
     else {
-      reader.skipType(field === undefined ? tag & 7 : wireTypeOf(field));
+      reader.skipType(tag & 7, 0, tag >>> 3);
       if (isList || field?.map === true) left -= 1;
     }
   }
   return left;
-}
-
-function wireTypeOf({ type, map }: protobuf.Field): number {
-  // The table has every type except enums, which are varints.
-  return map ? LENGTH_DELIMITED : ((protobuf.types.basic as Readonly<Record<string, number>>)[type] ?? 0);
 }

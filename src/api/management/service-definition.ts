@@ -49,6 +49,16 @@ function codecOf(type: protobuf.Type): {
     // A buffer is a message that is already encoded.
     write: (message) =>
       Buffer.isBuffer(message) ? message : (type.encode(type.fromObject(message)).finish() as Buffer),
-    read: (bytes) => type.toObject(type.decode(bytes), CONVERSION_OPTIONS),
+    read: (bytes) => type.toObject(type.decode(lenientReader(bytes)), CONVERSION_OPTIONS),
   };
+}
+
+/**
+ * Returns a reader that replaces invalid UTF-8. protobufjs writes a lone surrogate as such, and would then refuse the
+ * whole message, so one bad name could make a list unreadable.
+ */
+function lenientReader(bytes: Uint8Array): protobuf.Reader {
+  const reader = protobuf.Reader.create(bytes);
+  reader.stringVerify = reader.string;
+  return reader;
 }

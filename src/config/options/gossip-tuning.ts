@@ -476,12 +476,7 @@ export type NodeSerfSetting = 'swim' | 'hasKeyringFile';
 
 /** The settings that no option sets. */
 type InternalSwimSetting =
-  | 'defaultPort'
-  | 'tombstoneMs'
-  | 'stallMs'
-  | 'membersMax'
-  | 'streamsAcceptedMax'
-  | 'streamBufferedBytesMax';
+  'defaultPort' | 'tombstoneMs' | 'stallMs' | 'membersMax' | 'streamsAcceptedMax' | 'streamBufferedBytesMax';
 type InternalSerfSetting = 'userEventBytesMax' | 'tagsHeldBytesMax' | 'recentIntentsMax' | 'membersMax';
 
 const PROFILES: ReadonlyMap<SwimProfile, SerfConfig> = new Map(

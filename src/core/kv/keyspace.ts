@@ -233,7 +233,7 @@ export class Keyspace {
     };
     const release = this.keepFrom(revision + 1);
     try {
-      for (const cursor = new RangeCursor(this.reader, listed, revision); !cursor.isDone; ) {
+      for (const cursor = new RangeCursor(this.reader, listed, revision); !cursor.isDone;) {
         cursor.advance(work, visit);
         if (work.left <= 0) yield;
       }

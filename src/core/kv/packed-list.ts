@@ -130,7 +130,7 @@ export class PackedList<Item> implements SizedList<Item> {
     }
     const { from, out, leases } = chunks[low] as Chunk;
     const items: Item[] = [];
-    for (const reader = new ByteReader(out.take()); reader.left > 0; ) items.push(this.#packing.read(reader, leases));
+    for (const reader = new ByteReader(out.take()); reader.left > 0;) items.push(this.#packing.read(reader, leases));
     return { from, items };
   }
 }

@@ -173,7 +173,7 @@ export class RangeReader implements CursorSource {
       result = holds(this.records.view(address));
       return result;
     };
-    for (const cursor = new RangeCursor(this, range, revision); !cursor.isDone && result !== false; ) {
+    for (const cursor = new RangeCursor(this, range, revision); !cursor.isDone && result !== false;) {
       cursor.advance(work, visit);
       if (work.left <= 0) yield;
     }
@@ -187,7 +187,7 @@ export class RangeReader implements CursorSource {
       sum = (sum + this.records.hash(address)) >>> 0;
       return true;
     };
-    for (const cursor = new RangeCursor(this, ALL_KEYS, revision); !cursor.isDone; ) {
+    for (const cursor = new RangeCursor(this, ALL_KEYS, revision); !cursor.isDone;) {
       cursor.advance(work, visit);
       if (work.left <= 0) yield;
     }
@@ -254,7 +254,7 @@ export class RangeReader implements CursorSource {
 
   *#countBlocks(range: KeyRange, revision: Revision, work: Work): Steps<number> {
     let count = 0;
-    for (const cursor = new RangeCursor(this, range, revision); !cursor.isDone; ) {
+    for (const cursor = new RangeCursor(this, range, revision); !cursor.isDone;) {
       count += cursor.countSome(work);
       if (work.left <= 0) yield;
     }

@@ -191,13 +191,7 @@ function changedAvoided(before: readonly ShardRule[], { avoid = [], unavoid = []
 }
 
 function groupByNode(rules: readonly ShardRule[]): Map<NodeId, ShardRule[]> {
-  const groups = new Map<NodeId, ShardRule[]>();
-  for (const rule of rules) {
-    const group = groups.get(rule.node) ?? [];
-    groups.set(rule.node, group);
-    group.push(rule);
-  }
-  return groups;
+  return Map.groupBy(rules, ({ node }) => node);
 }
 
 function isSameNode(a: ShardRule, b: ShardRule): boolean {
@@ -232,7 +226,7 @@ function without<T extends ShardRange>(before: readonly T[], cuts: readonly Shar
 /** Removes `cut` from disjoint, ascending ranges in place. Returns the index of the first range after the gap. */
 function cutOut<T extends ShardRange>(ranges: T[], { from, to }: ShardRange): number {
   let first = 0;
-  for (let high = ranges.length; first < high; ) {
+  for (let high = ranges.length; first < high;) {
     const middle = (first + high) >> 1;
     if ((ranges[middle] as T).to < from) first = middle + 1;
     else high = middle;

@@ -12,7 +12,7 @@ export const CHANNEL_CLOSED = 'Channel closed before call started';
 const NOT_ACCEPTED: readonly string[] = [
   CHANNEL_CLOSED,
   'Stream refused by server',
-  // Newer versions of Node.js report the refusal to a pending write first.
+  // Node.js reports the refusal to a pending write first.
   'Write error: Stream closed with error code NGHTTP2_REFUSED_STREAM',
 ];
 

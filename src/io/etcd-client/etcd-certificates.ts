@@ -123,11 +123,6 @@ const BUNDLES: readonly string[] = [
   '/etc/ssl/cert.pem',
 ];
 
-/** An API that is available in Node.js 22.15 and later. It also reads the macOS and Windows certificate stores. */
-interface WithSystemStore {
-  readonly getCACertificates?: (type: 'system') => readonly string[];
-}
-
 /**
  * Loads this machine's CA certificates. By default, Node.js uses only its own bundled list. Returns the CA certificates
  * in PEM format. They include the system's certificates (or those in `SSL_CERT_FILE`), those bundled with Node.js, and
@@ -137,7 +132,7 @@ async function systemCas(env: Readonly<NodeJS.ProcessEnv> = process.env): Promis
   const named = env['SSL_CERT_FILE'];
   const bundle = named === undefined ? readFirstAvailable(BUNDLES) : readPem(named, { isReload: false });
   const extra = env['NODE_EXTRA_CA_CERTS'];
-  const system = bundle === undefined ? ((tls as WithSystemStore).getCACertificates?.('system') ?? []) : [bundle];
+  const system = bundle === undefined ? tls.getCACertificates('system') : [bundle];
   const added = extra === undefined ? [] : [readFirstAvailable([extra])];
   const all = [...system, ...tls.rootCertificates, ...added];
   return Buffer.from(all.filter((one) => one !== undefined).join('\n'));

@@ -13,8 +13,7 @@ export type EtcdPath = keyof Methods;
 export type RequestFor<Path extends EtcdPath> = MessageInit<Messages[Methods[Path]['request']]>;
 export type ResponseFor<Path extends EtcdPath> = Messages[Methods[Path]['response']];
 export type CallResult<Path extends EtcdPath> =
-  | { readonly kind: 'response'; readonly response: ResponseFor<Path> }
-  | EtcdFailure;
+  { readonly kind: 'response'; readonly response: ResponseFor<Path> } | EtcdFailure;
 
 export const RPC = {
   range: '/etcdserverpb.KV/Range',

@@ -43,7 +43,7 @@ export class PacedInput implements Task {
   }
 
   step(): void {
-    for (let left = STEP_BYTES; left > 0; ) {
+    for (let left = STEP_BYTES; left > 0;) {
       const [first] = this.#waiting;
       if (first === undefined) break;
       const piece = first.bytes.subarray(0, left);

@@ -121,7 +121,7 @@ function withFile<T>(path: string, use: (file: ByteSource) => T): T {
   const fd = attempt(path, () => openSync(path, 'r'));
   const read = (offset: number, length: number): Uint8Array => {
     const into = new Uint8Array(length);
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const count = attempt(path, () => readSync(fd, into, done, length - done, offset + done));
       if (count === 0) throw new BadBackupError(`${path} was truncated while it was being read`);
       done += count;

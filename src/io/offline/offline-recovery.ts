@@ -158,8 +158,7 @@ export interface TokenFloorOptions {
  * else was done.
  */
 export type Outcome =
-  | (RecoveredCluster & { readonly kind: 'begun' })
-  | { readonly kind: 'finished'; readonly now: Inspection };
+  (RecoveredCluster & { readonly kind: 'begun' }) | { readonly kind: 'finished'; readonly now: Inspection };
 
 /**
  * Creates a new cluster that has the old cluster's state. The node becomes its only voter, or one of its voters if

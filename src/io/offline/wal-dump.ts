@@ -59,7 +59,7 @@ function tryRecover(directory: string): WalDump['verdict'] {
 function dumpSegment(disk: SystemDisk, file: string): SegmentDump {
   const bytes = readWholeFile(disk, file);
   const batches: BatchDump[] = [];
-  for (let offset = SEGMENT_HEADER_BYTES; offset < bytes.length; ) {
+  for (let offset = SEGMENT_HEADER_BYTES; offset < bytes.length;) {
     const header = readBatchHeader(bytes, offset);
     if (header instanceof FormatFault) break;
     const payload = readBatchPayload(bytes, offset, header);

@@ -16,7 +16,7 @@ import { errorMessage } from '../../model/text/error-text.ts';
 import { type FileLock, LockingUnavailableError } from './lock-file.ts';
 import { hasCode, ignoring } from './system-error.ts';
 
-/** The size of `sun_path` without its terminator. Node.js 20 silently truncates longer paths. */
+/** The size of `sun_path` without its terminator. */
 const SOCKET_PATH_BYTES_MAX = 107;
 const SOCKET_NAME = /^\d+-[0-9a-f]{12}$/;
 /**

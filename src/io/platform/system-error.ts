@@ -2,7 +2,7 @@
 import { constants } from 'node:os';
 import { errorMessage } from '../../model/text/error-text.ts';
 
-/** Returns the code of a system error. Node.js 20 has no name for some of them, such as `EDQUOT` and `EBADMSG`. */
+/** Returns the code of a system error. Node.js has no name for some of them, such as `EDQUOT` and `EBADMSG`. */
 export function errnoOf(error: unknown): string {
   const { code = 'unknown', errno = 0 } = (error ?? {}) as NodeJS.ErrnoException;
   if (!/^unknown/i.test(code)) return code;

@@ -49,7 +49,7 @@ export function writeFully(file: DiskFile, bytes: Uint8Array, at: number): void 
  * the cause.
  */
 export function writeDraft(file: DiskFile, bytes: Uint8Array, at: number): void {
-  for (let done = 0; done < bytes.length; ) {
+  for (let done = 0; done < bytes.length;) {
     const count = file.write(bytes.subarray(done), at + done);
     if (count === 0) throw shortWrite(file, bytes.length, done);
     done += count;

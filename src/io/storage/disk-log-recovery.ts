@@ -296,7 +296,7 @@ function packed(entries: readonly Entry[]): Entry[] {
   const isLong = entries.reduce((sum, { data }) => sum + data.length, 0) > LARGE_PACK_BYTES;
   const packBytes = isLong ? LARGE_PACK_BYTES : PACK_BYTES;
   const result: Entry[] = [];
-  for (let i = 0; i < entries.length; ) {
+  for (let i = 0; i < entries.length;) {
     let size = 0;
     let end = i;
     while (end < entries.length && (end === i || size < packBytes)) size += (entries[end++] as Entry).data.length;

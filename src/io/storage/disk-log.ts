@@ -274,7 +274,7 @@ function workerLink(opening: LogOpenOptions): LogLink {
   });
   worker.once('exit', () => requests.close());
   return {
-    post: (request, transfer) => mailbox.post(request, () => requests.postMessage(request, transfer)),
+    post: (request, transfer) => mailbox.post(request, () => requests.postMessage(request, [...transfer])),
     onReply: (listener) => worker.on('message', (reply: PackedReply) => listener(mailbox.unpack(reply))),
     onGone: (listener) => {
       worker.on('error', (cause) =>

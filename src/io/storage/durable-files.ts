@@ -1,7 +1,7 @@
 /**
  * Creates, replaces and removes files and directories so that the change survives a power failure. A file's content is
  * durable after an fsync of the file, and its name after an fsync of its directory. The `flush` option of `writeFile`
- * does only the former, and Node.js 20.9 ignores it.
+ * does only the former.
  *
  * All functions throw the underlying system error. The write-ahead log follows the same steps through `DiskPort`, which
  * tests can simulate.

@@ -38,7 +38,7 @@ void run(present(parentPort, 'this module must run in a worker thread'), new Log
 async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
   const releaser = new BufferReleaser();
   const host = {
-    reply: (reply: LogReply) => port.postMessage(mailbox.pack(reply), transferListFor(reply)),
+    reply: (reply: LogReply) => port.postMessage(mailbox.pack(reply), transferListFor(reply) ?? []),
     now,
     release: (bytes: Uint8Array) => releaser.release(bytes),
   };

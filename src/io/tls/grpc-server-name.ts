@@ -1,6 +1,6 @@
 /**
  * Works around grpc-js sending the target host as the TLS server name (SNI) even if it is an IP address. RFC 6066
- * forbids that, and newer versions of Node.js throw an error. The only public option in grpc-js,
+ * forbids that, and Node.js throws an error. The only public option in grpc-js,
  * `grpc.ssl_target_name_override`, would send a made-up name and verify the certificate against that name.
  */
 import { isIP } from 'node:net';

@@ -1,7 +1,7 @@
 /**
  * Allows an intermediate CA to be trusted without its root, as in etcd and other Go programs. OpenSSL accepts a
  * certificate as a trust anchor only if it is self-signed or has explicit trust settings. Such settings work wherever
- * Node.js accepts `ca`, whereas `allowPartialTrustChain` requires Node.js 20.18.
+ * Node.js accepts `ca`, whereas `allowPartialTrustChain` is not among the options that grpc-js passes on.
  */
 import { X509Certificate } from 'node:crypto';
 import { concatBytes } from '../../base/bytes.ts';

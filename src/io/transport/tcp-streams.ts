@@ -198,7 +198,7 @@ export class TcpStreams implements AsyncDisposable {
       failure = CAUSES['ETIMEDOUT'];
       socket.destroy();
     });
-    socket.on('data', (bytes) => {
+    socket.on('data', (bytes: Buffer) => {
       const isFirst = socket.bytesRead === bytes.length;
       const isIncomingProbe = to === undefined && isFirst && isRejectedProbe(bytes, this.#ignoresProbes?.() === true);
       if (isIncomingProbe) this.#onClosed(stream, socket, undefined);

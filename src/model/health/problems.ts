@@ -16,15 +16,7 @@ export const PLAIN_CHECKS = {
   progress: 'no node is waiting',
 } as const;
 type MeasuredCheck =
-  | 'voters'
-  | 'shards'
-  | 'nodes'
-  | 'disk'
-  | 'clocks'
-  | 'loop'
-  | 'certificates'
-  | 'versions'
-  | 'applications';
+  'voters' | 'shards' | 'nodes' | 'disk' | 'clocks' | 'loop' | 'certificates' | 'versions' | 'applications';
 
 /** Stands for the affected node, task set, queue or schedule in a summary or a command. */
 export const SUBJECT = '{subject}';

@@ -3,8 +3,7 @@ import type { AuthRole, AuthUser } from '../security/auth.ts';
 import type { KeyValue, Lease, Revision } from './kv.ts';
 
 export type StoreChange =
-  | ({ readonly kind: 'put' } & KeyValue)
-  | ({ readonly kind: 'delete' } & Pick<KeyValue, 'key' | 'modRevision'>);
+  ({ readonly kind: 'put' } & KeyValue) | ({ readonly kind: 'delete' } & Pick<KeyValue, 'key' | 'modRevision'>);
 
 export interface StoreContents {
   readonly revision: Revision;

@@ -16,5 +16,4 @@ export interface EntityStats {
 }
 
 export type WorkloadReport =
-  | { readonly kind: 'tasks'; readonly stats: TaskSetStats }
-  | { readonly kind: 'entities'; readonly stats: EntityStats };
+  { readonly kind: 'tasks'; readonly stats: TaskSetStats } | { readonly kind: 'entities'; readonly stats: EntityStats };

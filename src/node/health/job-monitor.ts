@@ -257,7 +257,7 @@ export class JobMonitor {
   async #findOldestWaiting(prefix: string, before: QueueState | undefined): Promise<ListedId | undefined> {
     const [claims, items] = [`${prefix}taken/`, `${prefix}items/`];
     const taken = new Set<string>();
-    for (let key: Uint8Array | undefined = utf8(claims); key !== undefined; ) {
+    for (let key: Uint8Array | undefined = utf8(claims); key !== undefined;) {
       const { kvs }: RangeFound = await this.#range({ ...under(claims), key, keysOnly: true, limit: CLAIMS_PAGE_KEYS });
       for (const kv of kvs) taken.add(toText(kv.key).slice(claims.length));
       const last = kvs[CLAIMS_PAGE_KEYS - 1];
@@ -267,7 +267,7 @@ export class JobMonitor {
     const [previous] = await this.#list(items, { key: utf8(items + (before?.oldestId ?? '')), limit: 1 });
     if (previous !== undefined && previous[1] === before?.oldest && !taken.has(previous[0])) return previous;
     const limit = Math.min(taken.size + 1, CLAIMS_PAGE_KEYS);
-    for (let minCreateRevision = 0; ; ) {
+    for (let minCreateRevision = 0; ;) {
       const page = await this.#list(items, { target: 'createRevision', order: 'ascend', limit, minCreateRevision });
       const waiting = page.find(([id]) => !taken.has(id));
       const lastCreated = page[limit - 1]?.[1];

@@ -489,7 +489,7 @@ export class FunkNode implements AsyncDisposable {
     if (this.#stopping !== undefined) throw new NotRunningError('the node has been stopped; create a new one');
     const { logger } = this.#hooks;
     this.#logger = logger && guardLogger(adaptLogger(logger, () => this.#config.logLevel));
-    for (let isStarted = false; !isStarted; ) {
+    for (let isStarted = false; !isStarted;) {
       const wait = {
         signal: this.#stopRequested.signal,
         report: (text: string) => this.#report('info', 'network', text),

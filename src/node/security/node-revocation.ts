@@ -174,7 +174,7 @@ export class NodeRevocation implements MembershipChanges {
   async #untilHandedOver(node: NodeId): Promise<void> {
     const ownsShards = (): boolean =>
       this.#deps.handle.view().shardMap?.owners.some((one) => one.node === node) === true;
-    for (const deadline = performance.now() + HAND_OVER_MS; ownsShards() && performance.now() < deadline; )
+    for (const deadline = performance.now() + HAND_OVER_MS; ownsShards() && performance.now() < deadline;)
       await sleep(HAND_OVER_POLL_MS);
   }
 }

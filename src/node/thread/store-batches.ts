@@ -102,7 +102,7 @@ function write(out: ByteWriter, value: ToStore | FromStore): boolean {
 /** The bytes of the values are views into the batch. */
 export function readBatch<Value>({ bytes, cloned }: Batch<Value>, onValue: (id: number, value: Value) => void): void {
   let next = 0;
-  for (const reader = new ByteReader(bytes); reader.left > 0; ) {
+  for (const reader = new ByteReader(bytes); reader.left > 0;) {
     const id = reader.varint();
     const format = reader.u8();
     onValue(id, (format === CLONED ? cloned[next++] : read(reader, format)) as Value);

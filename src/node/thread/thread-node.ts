@@ -74,11 +74,8 @@ export class ThreadNode implements NodeRunner {
   #stopping: Promise<void> | undefined;
   #started: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
   #hasEnded = false;
-  #onExited: () => void = () => undefined;
   /** Resolves when the thread has exited. */
-  readonly #exited: Promise<void> = new Promise((resolve) => {
-    this.#onExited = resolve;
-  });
+  readonly #exited: PromiseWithResolvers<void> = Promise.withResolvers();
 
   /** `body` is the module that the thread runs. */
   constructor(config: NodeConfig, hooks: NodeRunnerHooks, body: WorkerSource = workerSource('node')) {
@@ -130,7 +127,7 @@ export class ThreadNode implements NodeRunner {
     try {
       await settled;
     } catch (error) {
-      await this.#exited;
+      await this.#exited.promise;
       throw error;
     }
   }
@@ -154,7 +151,7 @@ export class ThreadNode implements NodeRunner {
       worker = startWorker(this.#body, { workerData: data, transferList: [requests.port2], name: 'funknode' });
     } catch (cause) {
       requests.port1.close();
-      this.#onExited();
+      this.#exited.resolve();
       throw unclonable(this.#config) ?? threadError(this.#body, cause);
     }
     this.#worker = worker;
@@ -167,7 +164,7 @@ export class ThreadNode implements NodeRunner {
     worker.on('exit', (code) => {
       this.#onCrash(threadError(this.#body, `it exited with code ${code}`));
       this.#syncCalls?.close();
-      this.#onExited();
+      this.#exited.resolve();
     });
   }
 
@@ -177,7 +174,7 @@ export class ThreadNode implements NodeRunner {
     this.#post({ kind: 'stop' });
     const { releaseTimeoutMs = 0, replacementTimeout = 0 } = this.#config;
     const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS + releaseTimeoutMs + replacementTimeout);
-    await this.#exited;
+    await this.#exited.promise;
     clearTimeout(limit);
   }
 
@@ -273,7 +270,7 @@ export class ThreadNode implements NodeRunner {
     };
     this.#handle = new ThreadNodeHandle(link, notice, this.#hooks.ownerships);
     this.#dataDir = notice.dataDir;
-    void this.#exited.then(handOverAtExit(() => this.#handOver()));
+    void this.#exited.promise.then(handOverAtExit(() => this.#handOver()));
     const read: typeof link.read = (syncRequest) => (this.#hasEnded ? undefined : link.read(syncRequest));
     this.#identity = notice.identity && new ThreadIdentity(notice.identity, this.#memory.words, read);
   }

@@ -69,7 +69,7 @@ export class Singleton implements AsyncDisposable {
     const { signal } = this.#ended;
     const waiter = { what: `singleton ${this.name}`, name: this.name, value: this.#context.me, onOutage: reportStall };
     const keyPrefix = this.#context.keyPrefix('singleton', this.name);
-    for (let failures = 0; !signal.aborted && !this.#context.closed.aborted; ) {
+    for (let failures = 0; !signal.aborted && !this.#context.closed.aborted;) {
       let startedAt: number | undefined;
       try {
         await using turn = await takeTurn(this.#context, { ...waiter, keyPrefix }, { signal });

@@ -35,7 +35,7 @@ export async function listDeadLetters(context: Context, keys: QueueKeys, limit?:
   const wanted = listed.slice(0, limit);
   const sizes = new SizeEstimate();
   const letters: DeadLetter[] = [];
-  for (let from = 0; from < wanted.length; ) {
+  for (let from = 0; from < wanted.length;) {
     const page = wanted.slice(from, from + Math.min(sizes.batchItems, BATCH_PARTS_MAX / 2));
     const found = await readAt(context, keys, page);
     sizes.observe(found.map((letter) => letter?.value.length ?? 0));

@@ -37,8 +37,7 @@ export interface ItemAttempt {
 
 /** How a delivery ends if its item is not done. An interrupted job has stopped because it was told to. */
 type Outcome =
-  | ({ readonly kind: 'failed'; readonly error: string } & FailOptions)
-  | { readonly kind: 'released' | 'interrupted' };
+  ({ readonly kind: 'failed'; readonly error: string } & FailOptions) | { readonly kind: 'released' | 'interrupted' };
 
 export interface QueueSettings extends RetryOptions {
   readonly name: string;

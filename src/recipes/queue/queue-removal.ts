@@ -99,7 +99,7 @@ async function removeAll(
 ): Promise<void> {
   const all = reading({ prefix }, { keysOnly: true, limit: PAGE_ITEMS });
   let start = Number.POSITIVE_INFINITY;
-  for (let key = all.key; ; ) {
+  for (let key = all.key; ;) {
     const { kvs, revision } = await store.read({ ...all, key });
     start = Math.min(start, revision);
     const end = start;

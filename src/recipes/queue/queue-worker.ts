@@ -74,7 +74,7 @@ export class QueueWorker implements AsyncDisposable {
 
   async #run(job: QueueJob): Promise<void> {
     let acknowledging: Promise<void> | undefined;
-    for (let errors = 0; !this.#isOver; ) {
+    for (let errors = 0; !this.#isOver;) {
       // The next item is requested first, so that the request can share a transaction with the acknowledgement.
       const delivery = await this.#next().catch((error: unknown) => {
         if (!isOutage(error)) errors += 1;

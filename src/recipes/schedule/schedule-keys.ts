@@ -197,7 +197,7 @@ export class ScheduleKeys {
    * Records an attempt's outcome, even if its lease was lost, and allows the next attempt to start. It is idempotent.
    */
   async finish({ hold, record, isRequested }: Attempt, outcome: Outcome): Promise<void> {
-    for (let isWritten = false; !isWritten; ) {
+    for (let isWritten = false; !isWritten;) {
       const state = await this.read();
       const latest = state.record?.at === record.at ? state.record : undefined;
       const isOwn = latest?.lease === record.lease && latest.attempt === record.attempt;

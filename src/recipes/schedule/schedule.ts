@@ -201,7 +201,7 @@ export class Schedule implements AsyncDisposable {
   }
 
   async #run(): Promise<void> {
-    for (let errors = 0; !this.#isOver; ) {
+    for (let errors = 0; !this.#isOver;) {
       try {
         // The state is not kept in a variable, where it would take up memory during the wait.
         const idle = await this.#readUnlessClosed().then((state) => state && this.#advance(state));

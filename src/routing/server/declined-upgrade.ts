@@ -5,6 +5,7 @@
 import { type IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex, Readable } from 'node:stream';
+import type { ReadableWritablePair } from 'node:stream/web';
 import { formatFields, toHeaderPairs } from './http-headers.ts';
 import { closeAfterSending, hasParsedBody, type UpgradeRequest } from './upgrade-routing.ts';
 
@@ -39,7 +40,9 @@ function replayOn(stream: Duplex, head: Buffer, request: IncomingMessage): Duple
     if (isChunked) yield `0\r\n${formatFields(toHeaderPairs(request.rawTrailers))}\r\n`;
     yield* stream;
   }
-  const connection = Duplex.from({ readable: Readable.from(bytes(), { objectMode: false }), writable: stream });
+  const pair = { readable: Readable.from(bytes(), { objectMode: false }), writable: stream };
+  // Node.js documents a pair of its own streams, but the type declarations list only a pair of web streams.
+  const connection = Duplex.from(pair as unknown as ReadableWritablePair);
   const real: Socket = request.socket;
   connection.once('close', () => real.destroy());
   // The server's listener for the first request would destroy the socket. It adds a new one to this connection.

@@ -161,10 +161,7 @@ function toFetchResponse(message: IncomingMessage, method: string): Response {
   }
 }
 
-/**
- * Converts a response body to a web stream. `Readable.toWeb` is not used, because in Node.js 20 it throws an uncaught
- * exception if the stream is canceled while data is arriving.
- */
+/** Converts a response body to a web stream. `Readable.toWeb` would copy every chunk. */
 function webStream(message: IncomingMessage): ReadableStream<Uint8Array> {
   const chunks: AsyncIterator<Buffer, undefined> = message[Symbol.asyncIterator]();
   return new ReadableStream({

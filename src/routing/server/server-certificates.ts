@@ -9,9 +9,7 @@ import { InvalidArgumentError } from '../../base/arguments.ts';
  * secured, it may be a server without TLS.
  */
 export type TlsServer =
-  | Server
-  | { setSecureContext(options: SecureContextOptions): void }
-  | Pick<ServerCredentials, '_isSecure'>;
+  Server | { setSecureContext(options: SecureContextOptions): void } | Pick<ServerCredentials, '_isSecure'>;
 
 /** The methods through which the certificate providers of grpc-js update running servers. */
 interface UpdatableCredentials {

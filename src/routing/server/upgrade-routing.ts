@@ -31,15 +31,11 @@ export interface UpgradeRequest {
 const LINGER_MS = 60_000;
 /** The idle time before TCP keepalive probes are sent to the owner's end of a tunnel. */
 const KEEPALIVE_MS = 30_000;
-const PARSES_UPGRADE_BODIES: boolean = Number.parseInt(process.versions.node, 10) >= 26;
 
-/**
- * Returns true if the request stream has the body of an upgrade request, as it does since Node.js 26. Older releases end
- * the request after its headers, and leave any body in the socket.
- */
+/** Returns true if an upgrade request has a body, which Node.js delivers through the request stream. */
 export function hasParsedBody(request: IncomingMessage): boolean {
   // A chunked body that was empty has left no trace in the stream.
-  const isChunked = PARSES_UPGRADE_BODIES && request.headers['transfer-encoding'] !== undefined;
+  const isChunked = request.headers['transfer-encoding'] !== undefined;
   return isChunked || !request.complete || request.readableLength > 0;
 }
 

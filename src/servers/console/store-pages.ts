@@ -130,7 +130,7 @@ async function scan(
 ): Promise<string> {
   const deadline = performance.now() + scanMs;
   const end = binaryText(range.rangeEnd);
-  for (let [key, limit] = [binaryText(range.key), BATCH_KEYS_MIN]; ; ) {
+  for (let [key, limit] = [binaryText(range.key), BATCH_KEYS_MIN]; ;) {
     await whenBudgetAllows();
     if (signal.aborted) throw new PageProblem('the request was canceled');
     const { kvs, count } = await readBatch(store, { ...range, key: toBytes(key) }, limit);

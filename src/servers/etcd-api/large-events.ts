@@ -56,7 +56,7 @@ function* encodeParts(batch: Batch, partBytes: number, parts: ChunkedPart[]): St
   const out = new MessageWriter();
   let chunks: Uint8Array[] = [];
   let partSize = 0;
-  for (let from = 0; from < list.length; ) {
+  for (let from = 0; from < list.length;) {
     const read = list.read(from, CHUNK_EVENTS, CHUNK_BYTES);
     const revision = (read[0] as KvEvent).kv.modRevision;
     // Once a part is full, end it at the next revision.

@@ -120,7 +120,7 @@ export class CallServer implements Disposable {
   /**
    * Ends all streams and sends GOAWAY to every client. Each connection closes when its last call finishes.
    *
-   * The `tryShutdown` callback is not used. Since Node.js 24, an HTTP/2 server closes its own sessions
+   * The `tryShutdown` callback is not used. An HTTP/2 server closes its own sessions
    * (nodejs/node#57586), so gRPC reports that shutdown is complete while calls are still open. Tracking the listener's
    * connections is reliable on all versions.
    */

@@ -95,8 +95,7 @@ export interface UnaryRpc<Request, Response> {
 
 /** The result of a unary method, which is either a response or an error status. */
 export type UnaryResult<Response> =
-  | { readonly failure?: undefined; readonly response: Response }
-  | { readonly failure: StatusObject };
+  { readonly failure?: undefined; readonly response: Response } | { readonly failure: StatusObject };
 
 /** Returns the error for a call without a response. `method` is a name or a path. A read cannot take effect later. */
 export function noResponse(what: string, method: string): OutcomeUnknownError {

@@ -2,15 +2,7 @@
 import type { HttpReading } from './server-stats.ts';
 
 export type HttpPath =
-  | '/metrics'
-  | '/metrics/clusterfunk'
-  | '/healthz'
-  | '/readyz'
-  | '/sd'
-  | '/status.json'
-  | '/'
-  | '/console'
-  | 'other';
+  '/metrics' | '/metrics/clusterfunk' | '/healthz' | '/readyz' | '/sd' | '/status.json' | '/' | '/console' | 'other';
 
 export type BadConnectionReason =
   | 'malformed'

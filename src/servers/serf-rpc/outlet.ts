@@ -86,7 +86,7 @@ export class ClientWriter {
 
   /** Sends one record per stream in round-robin order, until the socket's buffer is full. */
   #flush(): void {
-    for (let isMoving = true; isMoving; ) {
+    for (let isMoving = true; isMoving;) {
       isMoving = false;
       for (const queue of this.#queues) {
         if (this.#socket.writableLength > SOCKET_BYTES_MAX) return;

@@ -48,7 +48,7 @@ export function* listPart<Item>(field: number, list: ItemList<Item>, codec: Item
   }
   function* chunks(): Generator<Uint8Array> {
     const out = WRITER;
-    for (let from = 0; from < list.length; ) {
+    for (let from = 0; from < list.length;) {
       const items = list.read(from, CHUNK_ITEMS, CHUNK_BYTES);
       from += items.length;
       out.begin(sizeOfItems(field, items, codec));

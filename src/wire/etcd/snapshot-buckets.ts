@@ -73,7 +73,7 @@ function* decodeChanges(bolt: BoltReader): Generator<StoreChange, void> {
     let createRevision = 0;
     let modRevision = 0;
     let version = 0;
-    for (const reader = new FieldReader(entry.value); reader.next(); )
+    for (const reader = new FieldReader(entry.value); reader.next();)
       if (reader.field === 1) key = reader.bytes();
       else if (reader.field === 2) createRevision = reader.int64();
       else if (reader.field === 3) modRevision = reader.int64();
@@ -96,7 +96,7 @@ function decodeLease(bytes: Uint8Array): Lease {
   let id = NO_LEASE;
   let ttlSeconds = 0;
   let remainingSeconds = 0;
-  for (const reader = new FieldReader(bytes); reader.next(); )
+  for (const reader = new FieldReader(bytes); reader.next();)
     if (reader.field === 1) id = reader.int64Text();
     else if (reader.field === 2) ttlSeconds = reader.int64();
     else if (reader.field === 3) remainingSeconds = reader.int64();
@@ -107,7 +107,7 @@ function decodeLease(bytes: Uint8Array): Lease {
 
 function decodeUser(bytes: Uint8Array): User {
   const user = { name: '', passwordHash: '', roles: [] as string[] };
-  for (const reader = new FieldReader(bytes); reader.next(); )
+  for (const reader = new FieldReader(bytes); reader.next();)
     if (reader.field === 1) user.name = decodeText(reader.bytes(), 'a user name');
     else if (reader.field === 2) user.passwordHash = decodeText(reader.bytes(), 'a password hash');
     else if (reader.field === 3) user.roles.push(decodeText(reader.bytes(), 'a role name'));
@@ -117,7 +117,7 @@ function decodeUser(bytes: Uint8Array): User {
 
 function decodeRole(bytes: Uint8Array): AuthRole {
   const role = { name: '', permissions: [] as KeyPermission[] };
-  for (const reader = new FieldReader(bytes); reader.next(); )
+  for (const reader = new FieldReader(bytes); reader.next();)
     if (reader.field === 1) role.name = decodeText(reader.bytes(), 'a role name');
     else if (reader.field === 2) role.permissions.push(decodePermission(reader.bytes()));
     else reader.skip();
@@ -128,7 +128,7 @@ function decodePermission(bytes: Uint8Array): KeyPermission {
   let type = 0;
   let key = EMPTY_BYTES;
   let rangeEnd = EMPTY_BYTES;
-  for (const reader = new FieldReader(bytes); reader.next(); )
+  for (const reader = new FieldReader(bytes); reader.next();)
     if (reader.field === 1) type = reader.uint32();
     else if (reader.field === 2) key = reader.bytes();
     else if (reader.field === 3) rangeEnd = reader.bytes();

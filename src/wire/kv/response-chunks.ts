@@ -74,7 +74,7 @@ export function* responseChunks(response: ForwardedResponse): Generator<Uint8Arr
     out.varint(0).blob(bytes.subarray(from, from + CHUNK_BYTES));
   }
   for (const [at, { list, codec }] of slotsOf(response).entries()) {
-    for (let from = 0; from < list.length; ) {
+    for (let from = 0; from < list.length;) {
       yield* endFullChunk();
       const items = list.read(from, CHUNK_ITEMS - count, CHUNK_BYTES - out.size);
       codec.write(out.varint(at + 1), items);
@@ -93,7 +93,7 @@ export class ResponseAssembler {
 
   /** Adds the next chunk. The response's keys and values are views into it. */
   add(chunk: Uint8Array): void {
-    for (const reader = new ByteReader(chunk); reader.left > 0; ) {
+    for (const reader = new ByteReader(chunk); reader.left > 0;) {
       const number = reader.varint();
       if (number === 0) {
         this.#outline.push(reader.blob());

@@ -3,12 +3,12 @@
  * label and encryption (both in guard.ts), the checksum, and then compression and compound messages, nested in any
  * order. See serf-wire.md sections 4 and 5.
  */
+import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { lzwCompress, lzwDecompress } from '../lzw.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
-import { crc32 } from './crc32.ts';
 import type { DecodeFailure, DecodeReason } from './failure.ts';
 import { type GossipGuard, NO_GUARD, openPacket } from './guard.ts';
 import {

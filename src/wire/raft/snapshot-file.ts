@@ -62,7 +62,7 @@ export class SnapshotEncoder {
   /** Yields the blocks that `bytes` completes. Each is valid only until the next one is requested. */
   *push(bytes: Uint8Array): Generator<Uint8Array, void> {
     assert(this.#taken + bytes.length <= this.#size, 'a snapshot must not exceed its announced size');
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const part = bytes.subarray(at, at + BLOCK_BYTES - this.#filled);
       this.#block.set(part, BLOCK_HEAD_BYTES + this.#filled);
       at += part.length;

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import type { FunkError } from '../../../src/base/errors.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
@@ -79,7 +79,7 @@ test('writes that are not awaited give the same results as sequential ones, desp
   const key = fc.constantFrom('a', 'a/1', 'a/2', 'b');
   const calls = fc.array(fc.tuple(fc.constantFrom('put', 'delete', 'putIfMissing'), key, key), { minLength: 12 });
   const fates = fc.array(fc.constantFrom<Fate>('done', 'answer lost', 'request lost', 'busy'), { maxLength: 4 });
-  const property = fc.asyncProperty(calls, fates, async (writes, losses) => {
+  const property = fc.property(calls, fates, async (writes, losses) => {
     const client = new KvClient(Object.assign(new Store(), { fates: [...losses] }).ask);
     const model = new Map<string, string>();
     const checks = writes.map(async ([kind, target, other], at) => {

@@ -1,7 +1,7 @@
 /** Tests shard map deltas, serialized as management service messages. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
 import { NO_STANDBY, type ShardMap } from '../../../src/model/shards/shard-map.ts';
 import { unpackShardMap } from '../../../src/client/client-messages.ts';
@@ -52,8 +52,8 @@ const someNames = fc
   .map((names) => names.sort((a, b) => a - b));
 
 describe('management: shard map deltas', () => {
-  it('applying a delta to the old map yields the new map, matching both its full and its packed form', () => {
-    fc.assert(
+  it('applying a delta to the old map yields the new map, matching both its full and its packed form', async () => {
+    await fc.assert(
       fc.property(someNames, someNames, fc.nat(50), fc.nat(50), (names, later, seed, other) => {
         const before = randomMap(10, names, seed);
         const after = randomMap(20, later, other);

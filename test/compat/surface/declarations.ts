@@ -42,7 +42,7 @@ export function findEnd(text: string, from: number, ends: string): number {
 
 export function split(text: string, separator: string): string[] {
   const parts: string[] = [];
-  for (let from = 0; from < text.length; ) {
+  for (let from = 0; from < text.length;) {
     const end = findEnd(text, from, separator);
     if (text.slice(from, end).trim() !== '') parts.push(collapseWhitespace(text.slice(from, end)));
     from = end + 1;

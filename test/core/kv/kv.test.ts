@@ -1,7 +1,7 @@
 /** Tests the key-value state machine: etcd's revisions, transactions, sessions (raft.md 6.4), images and digests. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ByteWriter, EMPTY_BYTES, fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import { DecodeError } from '../../../src/base/errors.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
@@ -345,8 +345,8 @@ const mutations: fc.Arbitrary<KvMutation> = fc.oneof(
   }),
 );
 
-test('for any history, replicas agree, restoring an image has no effect, and the checksum matches the contents', () => {
-  fc.assert(
+test('for any history, replicas agree, restoring an image has no effect, and the checksum matches the contents', async () => {
+  await fc.assert(
     fc.property(fc.array(mutations, { maxLength: 30 }), fc.nat(30), (history, cut) => {
       const left = new Log();
       let right = new Log();
@@ -368,8 +368,8 @@ test('for any history, replicas agree, restoring an image has no effect, and the
   );
 });
 
-test('many keys stay in order as they are added and deleted', () => {
-  fc.assert(
+test('many keys stay in order as they are added and deleted', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(3_000), { minLength: 1_200, maxLength: 2_000 }), (numbers) => {
       const log = new Log();
       const there = new Set<string>();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SeededRandom, randomBelow } from '../../../src/base/random.ts';
 import {
   DEFAULT_LIVENESS_CONFIG,
@@ -412,8 +412,8 @@ describe('liveness: the echo rule', () => {
     );
   });
 
-  it('never sends more than it received, and ignores long and empty packets', () => {
-    fc.assert(
+  it('never sends more than it received, and ignores long and empty packets', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         const echo = echoOf(bytes);
         if (echo === undefined) assert.ok(bytes.length === 0 || bytes.length > 32 || bytes.length === 16);
@@ -518,8 +518,8 @@ describe('liveness: settings', () => {
     ]);
   });
 
-  it('the invariants hold and the verdicts alternate under any network conditions', () => {
-    fc.assert(
+  it('the invariants hold and the verdicts alternate under any network conditions', async () => {
+    await fc.assert(
       fc.property(fc.integer(), fc.double({ min: 0, max: 1, noNaN: true }), fc.nat(900), (seed, loss, delay) => {
         const random = new SeededRandom(seed);
         const bench = new Harness((to, bytes) => {

@@ -251,7 +251,7 @@ class Script {
       assert.equal(raft?.lastIndex, first.lastIndex, `${nameOf(id)} has as many entries`);
       assert.equal(appliedIndex, first.lastIndex, `${nameOf(id)} has applied them`);
       for (let index = 1; index <= first.lastIndex; index++) {
-        const own = raft?.termAt(index as LogIndex);
+        const own: number | undefined = raft?.termAt(index as LogIndex);
         const other = first.termAt(index as LogIndex);
         assert.ok(own === undefined || other === undefined || own === other, `entry ${index} of ${nameOf(id)}`);
       }

@@ -35,16 +35,7 @@ export interface RunOptions {
 }
 
 type Fault =
-  | 'loss'
-  | 'delay'
-  | 'partition'
-  | 'crash'
-  | 'pause'
-  | 'replay'
-  | 'members'
-  | 'transfer'
-  | 'compaction'
-  | 'slowDisk';
+  'loss' | 'delay' | 'partition' | 'crash' | 'pause' | 'replay' | 'members' | 'transfer' | 'compaction' | 'slowDisk';
 const FAULTS: readonly Fault[] = [
   'loss',
   'delay',

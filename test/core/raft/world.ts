@@ -82,8 +82,7 @@ export interface Disk {
 }
 
 type DiskWork =
-  | { readonly kind: 'batch'; readonly batch: PersistBatch }
-  | { readonly kind: 'install'; readonly meta: SnapshotMeta };
+  { readonly kind: 'batch'; readonly batch: PersistBatch } | { readonly kind: 'install'; readonly meta: SnapshotMeta };
 
 export interface Node {
   readonly id: MemberId;

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type NameClaim, outranks } from '../../../src/model/gossip/name-claim.ts';
 import type { OwnClaim } from '../../../src/core/serf/messages.ts';
 import { decodeNameClaim, encodeNameClaim } from '../../../src/wire/serf/name-claim.ts';
@@ -41,8 +41,8 @@ function lossesOf(nodes: readonly SerfNode[]): number[] {
 }
 
 describe('the ranking of two processes with the same name', () => {
-  it('is the same on both sides, for any two claims', () => {
-    fc.assert(
+  it('is the same on both sides, for any two claims', async () => {
+    await fc.assert(
       fc.property(claims, claims, (one, other) => {
         fc.pre(one.run !== other.run);
         assert.notEqual(outranks(one, other), outranks(other, one));
@@ -58,8 +58,8 @@ describe('the ranking of two processes with the same name', () => {
     assert.ok(outranks({ ...at(1), run: 'b' }, at(2)));
   });
 
-  it('is exchanged in a message that survives a round trip and whose decoder never throws', () => {
-    fc.assert(
+  it('is exchanged in a message that survives a round trip and whose decoder never throws', async () => {
+    await fc.assert(
       fc.property(claims, fc.constantFrom('nameClaim' as const, 'nameClaimResponse' as const), (claim, kind) => {
         const message = { kind, claim, to: 'x' };
         const bytes = encodeNameClaim(message);

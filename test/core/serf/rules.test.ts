@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { IntentBuffer } from '../../../src/core/serf/intent-buffer.ts';
 import { LamportClock } from '../../../src/core/serf/lamport-clock.ts';
@@ -437,7 +437,7 @@ describe('incoming queries', () => {
 });
 
 describe('a fuzzed Serf node', () => {
-  it('maintains its invariants through 20,000 mutated packets from real agents', () => {
+  it('maintains its invariants through 20,000 mutated packets from real agents', async () => {
     const text = JSON.stringify([
       vectors('udp-plain.json'),
       vectors('udp-compressed.json'),
@@ -448,7 +448,7 @@ describe('a fuzzed Serf node', () => {
     ];
     const node = withPeer();
     let given = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom(...packets),
         fc.array(fc.tuple(fc.nat(1_500), fc.nat(255)), { maxLength: 4 }),

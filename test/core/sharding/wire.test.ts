@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DecodeError } from '../../../src/base/errors.ts';
 import type { LogIndex, NodeId, Term } from '../../../src/model/ids.ts';
 import { NO_STANDBY, type Owner } from '../../../src/model/shards/shard-map.ts';
@@ -193,23 +193,23 @@ function survives(bytes: Uint8Array): void {
 }
 
 describe('sharding: the wire format', () => {
-  it('round-trips every lease message', () => {
-    fc.assert(
+  it('round-trips every lease message', async () => {
+    await fc.assert(
       fc.property(leaseMessages, (message) =>
         assert.deepEqual(decodeLeaseMessage(encodeLeaseMessage(message)), message),
       ),
     );
   });
 
-  it('round-trips every shard command', () => {
-    fc.assert(
+  it('round-trips every shard command', async () => {
+    await fc.assert(
       fc.property(commands, (command) => assert.deepEqual(decodeShardCommand(encodeShardCommand(command)), command)),
     );
   });
 
-  it('round-trips a map that is encoded as a delta, and yields nothing without the base map', () => {
+  it('round-trips a map that is encoded as a delta, and yields nothing without the base map', async () => {
     const of = fc.record({ before: assignments, after: assignments, seed: fc.nat(1_000), isNear: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(of, ({ before, after, seed, isNear }) => {
         // Similar maps have the same shards, with some owners gone or restarted and a few shards moved.
         const gone = seed % before.owners.length;
@@ -230,7 +230,7 @@ describe('sharding: the wire format', () => {
     );
   });
 
-  it('either decodes or rejects any corrupted map delta', () => {
+  it('either decodes or rejects any corrupted map delta', async () => {
     const owners = Array.from({ length: 20 }, (_, i) => ({ node: node(`n${i + 10}`), boot: boot(i), workerId: i + 2 }));
     const ownerOf = Uint16Array.from({ length: 500 }, (_, i) => i % 20);
     const base = {
@@ -246,7 +246,7 @@ describe('sharding: the wire format', () => {
     const bytes = encodeShardCommand(command, base);
     assert.equal(bytes[0], 4);
     const damage = fc.array(fc.record({ at: fc.nat(), to: fc.nat(255) }), { minLength: 1, maxLength: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(damage, fc.nat(bytes.length), (hits, cut) => {
         const hurt = Uint8Array.from(bytes);
         for (const { at, to } of hits) hurt[at % hurt.length] = to;
@@ -264,8 +264,8 @@ describe('sharding: the wire format', () => {
     );
   });
 
-  it('round-trips every map image', () => {
-    fc.assert(fc.property(images, (image) => assert.deepEqual(decodeMapImage(encodeMapImage(image)), image)));
+  it('round-trips every map image', async () => {
+    await fc.assert(fc.property(images, (image) => assert.deepEqual(decodeMapImage(encodeMapImage(image)), image)));
   });
 
   it('keeps its encoding stable, because logs outlive program versions', () => {
@@ -306,15 +306,15 @@ describe('sharding: the wire format', () => {
     for (const bytes of spoilt) assert.ok(decodeShardCommand(Buffer.from(bytes, 'hex')) instanceof DecodeError, bytes);
   });
 
-  it('either decodes or rejects arbitrary bytes and corrupted messages', () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), survives), { numRuns: 2_000 });
+  it('either decodes or rejects arbitrary bytes and corrupted messages', async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), survives), { numRuns: 2_000 });
     const good = fc.oneof(
       commands.map((command) => encodeShardCommand(command)),
       images.map(encodeMapImage),
       leaseMessages.map(encodeLeaseMessage),
     );
     const damage = fc.array(fc.record({ at: fc.nat(), to: fc.nat(255) }), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(good, damage, fc.nat(), (bytes, hits, cut) => {
         const hurt = Uint8Array.from(bytes);
         for (const { at, to } of hits) hurt[at % hurt.length] = to;

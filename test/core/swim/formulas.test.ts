@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import { crc32 } from 'node:zlib';
+import * as fc from 'fast-check';
 import { Awareness } from '../../../src/core/swim/awareness.ts';
 import { BroadcastQueue, retransmitLimit } from '../../../src/core/swim/broadcast-queue.ts';
 import { SWIM_TIMING, swimConfig, validateSwimConfig } from '../../../src/core/swim/config.ts';
 import { pushPullIntervalMs } from '../../../src/core/swim/push-pull.ts';
 import { Suspicion, suspicionMinMs, suspicionSpan, suspicionTimeoutMs } from '../../../src/core/swim/suspicion.ts';
-import { crc32 } from '../../../src/wire/memberlist/crc32.ts';
 import { fromHex, reportVectors, vectors } from '../../vectors.ts';
 import { endpoint } from './harness.ts';
 
@@ -174,7 +174,7 @@ describe('the broadcast queue (10.1)', () => {
     assert.equal(queue.size, 1);
   });
 
-  it('matches memberlist’s walk over tiers for any sequence of operations', () => {
+  it('matches memberlist’s walk over tiers for any sequence of operations', async () => {
     interface Model {
       readonly size: number;
       readonly id: number;
@@ -204,7 +204,7 @@ describe('the broadcast queue (10.1)', () => {
       return out.map(({ id }) => id);
     };
     const action = fc.oneof(fc.integer({ min: 1, max: 40 }), fc.integer({ min: -120, max: -1 }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
         const queue = new BroadcastQueue({ retransmitMult: 3, entriesMax: 1_000 });
         const model: Model[] = [];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { StreamId } from '../../../src/model/ids.ts';
 import { fromHex, vectors } from '../../vectors.ts';
 import { SwimHarness, endpoint } from './harness.ts';
@@ -50,8 +50,8 @@ function mutated(
 }
 
 describe('a node under hostile traffic', () => {
-  it('maintains its invariants and limits under mutated real traffic', () => {
-    fc.assert(
+  it('maintains its invariants and limits under mutated real traffic', async () => {
+    await fc.assert(
       fc.property(fc.array(arbitraryStep, { minLength: 5, maxLength: 30 }), (history) => {
         // The node has the name and address of a member in the captured traffic, so that it is accused and
         // impersonated.
@@ -89,9 +89,9 @@ describe('a node under hostile traffic', () => {
     );
   });
 
-  it('survives random bytes on both sockets', () => {
+  it('survives random bytes on both sockets', async () => {
     const bench = new SwimHarness();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         bench.step({ kind: 'datagram', from: endpoint(50), bytes });
         const stream = bench.accept();

@@ -87,7 +87,7 @@ const TROUBLE = /^(?:memberFailed|memberLeft|dropped|warning)$/;
 async function stayQuiet(company: MixedCluster, statuses: string): Promise<void> {
   for (const agent of company.agents.values()) agent.beginQuiet();
   const marks = new Map(company.voters.map((node) => [node, node.lines.length]));
-  for (const end = performance.now() + QUIET_MS; performance.now() < end; ) {
+  for (const end = performance.now() + QUIET_MS; performance.now() < end;) {
     await company.allSee(statuses, 10_000);
     await new Promise((resolve) => setTimeout(resolve, 2_000));
   }

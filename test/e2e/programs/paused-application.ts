@@ -394,7 +394,7 @@ async function close(): Promise<void> {
   for (const cleanup of cleanups) await cleanup();
   await node.stop();
   await Promise.all(activities);
-  process.off('disconnect', exitAbruptly).disconnect();
+  process.off('disconnect', exitAbruptly).disconnect?.();
 }
 
 function exitAbruptly(): void {

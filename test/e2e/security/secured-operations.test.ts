@@ -179,7 +179,7 @@ it('listeners and memory stay level for a month', OPTIONS, async (t) => {
     );
   const today = (): number => usage(n1).at(-1)?.[0] ?? 0;
   const operate = async (days: number): Promise<{ listeners: number; bytes: number }[]> => {
-    for (const end = today() + days; today() < end; ) {
+    for (const end = today() + days; today() < end;) {
       const worker = await site.join('w', undefined, WORKER);
       const tomorrow = today() + 1;
       site.issue('n2');

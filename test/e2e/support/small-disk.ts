@@ -43,7 +43,7 @@ export class SmallDisk implements AsyncDisposable {
   fill(): void {
     const fd = openSync(this.#ballast, 'a');
     try {
-      for (let written = CHUNK.length; written === CHUNK.length; ) written = writeSync(fd, CHUNK);
+      for (let written = CHUNK.length; written === CHUNK.length;) written = writeSync(fd, CHUNK);
     } catch (error) {
       if (!(error instanceof Error && 'code' in error && error.code === 'ENOSPC')) throw error;
     } finally {

@@ -125,7 +125,7 @@ export class UnsyncedFolder {
     if (!existsSync(this.#journal)) return [];
     const bytes = readFileSync(this.#journal);
     const records: JournalRecord[] = [];
-    for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
+    for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
       const [inode, place, length] = [1, 9, 17].map((from) => Number(bytes.readBigUInt64LE(at + from)));
       const end = at + HEADER_BYTES + (length as number);
       const kind = String.fromCharCode(bytes[at] as number) as RecordKind;
@@ -159,5 +159,5 @@ function undoWrite(path: string, { at, bytes }: JournalRecord): void {
 function filesBelow(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true, recursive: true })
     .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath ?? entry.path, entry.name));
+    .map((entry) => join(entry.parentPath, entry.name));
 }

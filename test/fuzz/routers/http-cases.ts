@@ -97,7 +97,7 @@ function generatePlan(values: AwkwardValues, isUpgrade: boolean): HttpPlan {
 
 function chunked(values: AwkwardValues, bytes: Buffer): Buffer {
   const parts: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const part = bytes.subarray(at, at + 1 + values.below(bytes.length));
     parts.push(Buffer.from(`${part.length.toString(16)}${values.pick(['', ';a=b'])}\r\n`), part, Buffer.from('\r\n'));
     at += part.length;

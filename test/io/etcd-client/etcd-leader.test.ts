@@ -115,7 +115,7 @@ describe('a client with the endpoints of all nodes', { timeout: 5 * WAIT_MS }, (
     // The upload may take 22 s.
     const options = { signal: AbortSignal.timeout(20_000) };
     const upload = client.shared.transaction((tx) => tx.put('large', 'x'.repeat(1_400_000)), options).then(() => true);
-    for (let isDone = false; !isDone; ) isDone = await Promise.race([upload, client.put('key', '').then(() => false)]);
+    for (let isDone = false; !isDone;) isDone = await Promise.race([upload, client.put('key', '').then(() => false)]);
     assert.equal(await client.shared.transaction(async (tx) => (await tx.get('large'))?.value.length), 1_400_000);
   });
 

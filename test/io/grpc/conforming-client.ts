@@ -81,7 +81,7 @@ export class ConformingClient {
 
   /** Sends and accepts everything. Fails if the server stops making progress before all calls are complete. */
   finish(): void {
-    for (let before = ''; ; ) {
+    for (let before = ''; ;) {
       for (const stream of this.#open()) {
         this.#sendData(stream, 1_000);
         this.#toServer.push(this.#model.windowUpdate(stream.id, WINDOW_MAX));

@@ -224,7 +224,7 @@ export class FrameClient {
 /** Splits the payload of DATA frames into messages. */
 export function splitMessages(body: Buffer): string[] {
   const found: string[] = [];
-  for (let at = 0; at + 5 <= body.length; ) {
+  for (let at = 0; at + 5 <= body.length;) {
     const end = at + 5 + body.readUInt32BE(at + 1);
     found.push(body.toString('latin1', at + 5, end));
     at = end;

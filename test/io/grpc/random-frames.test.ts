@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Call } from '../../../src/io/grpc/call.ts';
 import type { GrpcCall } from '../../../src/io/grpc/grpc-call.ts';
 import { FLAG, FRAME, PREFACE, SETTING } from '../../../src/io/grpc/http2/protocol.ts';
@@ -90,9 +90,9 @@ function encodeAction({ what, path, at, size, isEnd }: Act, newest: number, brok
 }
 
 describe('random frames', () => {
-  it('end each started call exactly once, and never deliver a partial request', () => {
+  it('end each started call exactly once, and never deliver a partial request', async () => {
     const seen = { replies: 0, messages: 0, cancels: 0, faults: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(act, { minLength: 10, maxLength: 60 }),
         garbage,
@@ -177,9 +177,9 @@ describe('random frames', () => {
     assert.ok(Math.min(...Object.values(seen)) > RUNS / 100, JSON.stringify(seen));
   });
 
-  it('can consist of arbitrary bytes without causing an exception', () => {
+  it('can consist of arbitrary bytes without causing an exception', async () => {
     const bytes = fc.uint8Array({ maxLength: 200 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(bytes, { maxLength: 10 }), fc.boolean(), (pieces, isOpen) => {
         const client = isOpen ? FrameClient.open() : new FrameClient();
         if (!isOpen) client.send(PREFACE);

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { DiskSpace } from '../../../src/model/cluster/disk-space.ts';
 import { DiskFailedError } from '../../../src/io/storage/disk-errors.ts';
@@ -254,8 +254,8 @@ describe('the log on a full device', () => {
     }
   });
 
-  it('loses no acknowledged write, however free space changes and whenever the power fails', () => {
-    fc.assert(fc.property(fc.array(step, { minLength: 1, maxLength: 60 }), fc.nat(), runSteps), {
+  it('loses no acknowledged write, however free space changes and whenever the power fails', async () => {
+    await fc.assert(fc.property(fc.array(step, { minLength: 1, maxLength: 60 }), fc.nat(), runSteps), {
       numRuns: budget({ quick: 30, full: 150, long: 3_000 }),
     });
   });

@@ -1,7 +1,7 @@
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { LogIndex } from '../../../src/model/ids.ts';
 import type { StoreBrokenError } from '../../../src/io/storage/disk-errors.ts';
@@ -184,14 +184,14 @@ describe('the log after a power failure', () => {
     }
   });
 
-  it(`P-60: matches an array model after ${MODEL_STEPS} random appends, truncations, snapshots, installs and crashes`, (t) => {
+  it(`P-60: matches an array model after ${MODEL_STEPS} random appends, truncations, snapshots, installs and crashes`, async (t) => {
     const run = (steps: readonly Step[], seed: number): void => {
       taken += steps.length;
       runSteps(steps, seed);
     };
     let taken = 0;
     for (let seed = TEST_SEED; taken < MODEL_STEPS; seed++)
-      fc.assert(fc.property(fc.array(step, { minLength: 1, maxLength: 40, size: 'max' }), fc.nat(), run), {
+      await fc.assert(fc.property(fc.array(step, { minLength: 1, maxLength: 40, size: 'max' }), fc.nat(), run), {
         numRuns: MODEL_RUNS,
         seed,
       });

@@ -76,7 +76,7 @@ function batchesOf(files: Files): BatchLocation[] {
   const found: BatchLocation[] = [];
   for (const path of walPaths(files)) {
     const bytes = files.get(path) as Uint8Array;
-    for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
+    for (let at = SEGMENT_HEADER_BYTES; at < bytes.length;) {
       const header = readBatchHeader(bytes, at);
       if (header instanceof FormatFault) break;
       const end = at + batchSize(header.payloadSize);

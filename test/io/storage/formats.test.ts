@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from '../../../src/model/ids.ts';
 import { batchSize, encodeBatch, readBatchHeader, readBatchPayload } from '../../../src/wire/raft/batch.ts';
 import { FormatFault } from '../../../src/wire/raft/format-fault.ts';
@@ -82,8 +82,8 @@ function snapshotBytes(bytes: Uint8Array): Uint8Array {
 }
 
 describe('the log format', () => {
-  it('round-trips every record', () => {
-    fc.assert(
+  it('round-trips every record', async () => {
+    await fc.assert(
       fc.property(fc.array(record, { maxLength: 20 }), (records) => {
         assert.deepEqual(decodeRecords(encodeRecords(records), records.length), records);
       }),
@@ -98,8 +98,8 @@ describe('the log format', () => {
     assert.ok(decodeRecords(Uint8Array.of(0, 0, 0, 0, 99, 0, 0, 0), 1) instanceof FormatFault);
   });
 
-  it('round-trips a batch, and detects any flipped bit in it', () => {
-    fc.assert(
+  it('round-trips a batch, and detects any flipped bit in it', async () => {
+    await fc.assert(
       fc.property(fields, fc.uint8Array({ maxLength: 6000 }), fc.nat(), fc.nat(7), (wanted, payload, where, bit) => {
         const bytes = new Uint8Array(batchSize(payload.length));
         const chain = encodeBatch(bytes, wanted, [payload.subarray(0, 9), payload.subarray(9)]);
@@ -128,16 +128,16 @@ describe('the log format', () => {
     assert.notEqual(chains[0], chains[1]);
   });
 
-  it('round-trips a segment header, and rejects one from a newer version', () => {
-    fc.assert(
+  it('round-trips a segment header, and rejects one from a newer version', async () => {
+    await fc.assert(
       fc.property(segmentHeader, (header) => {
         assert.deepEqual(decodeSegmentHeader(encodeSegmentHeader(header)), header);
       }),
     );
   });
 
-  it('names segments and snapshots so that they sort in write order', () => {
-    fc.assert(
+  it('names segments and snapshots so that they sort in write order', async () => {
+    await fc.assert(
       fc.property(index, index, (a, b) => {
         assert.deepEqual(parseSegmentFileName(segmentFileName(a, b)), { segment: a, firstIndex: b });
         assert.deepEqual(parseSnapshotFileName(snapshotFileName({ term: a as number as Term, index: b })), {
@@ -183,14 +183,14 @@ describe('the log format', () => {
     assert.ok(decodeClusterFile(encodeClusterFile('short' as ClusterId)) instanceof FormatFault);
   });
 
-  it('decodes arbitrary bytes without throwing', () => {
+  it('decodes arbitrary bytes without throwing', async () => {
     const records = encodeRecords([
       { kind: 'entry', entry: { index: 1 as LogIndex, term: 1 as Term, kind: 'command', data: new Uint8Array(9) } },
       { kind: 'hardState', hardState: { term: 1 as Term, vote: MEMBER } },
     ]);
     const snapshot = snapshotBytes(new Uint8Array(300));
     const mutation = fc.array(fc.record({ at: fc.nat(), to: fc.nat(255) }), { minLength: 1, maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom(records, snapshot, new Uint8Array(5000)),
         mutation,

@@ -376,7 +376,7 @@ function settledWrite(before: Uint8Array, bytes: Uint8Array, at: number, chooser
   if (fate === 0) return before;
   if (fate === 1) return patched(before, bytes, at);
   let after = before;
-  for (let from = 0; from < bytes.length; ) {
+  for (let from = 0; from < bytes.length;) {
     const to = Math.min(bytes.length, from + SECTOR_BYTES - ((at + from) % SECTOR_BYTES));
     if (chooser.pick(2) === 1) after = patched(after, bytes.subarray(from, to), at + from);
     from = to;

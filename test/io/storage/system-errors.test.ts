@@ -1,4 +1,4 @@
-/** Tests the system errors whose names do not explain them. Node.js 20 reports some as `UNKNOWN`. */
+/** Tests the system errors whose names do not explain them. Node.js reports some as `UNKNOWN`. */
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import dns from 'node:dns';
 import { syncBuiltinESMExports } from 'node:module';
 import { once } from 'node:events';
-import { createSecureServer } from 'node:http2';
+import { createSecureServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { describe, it, mock } from 'node:test';
 import type { TLSSocket } from 'node:tls';
@@ -23,7 +23,7 @@ async function callAt(
   const names: unknown[] = [];
   const server = createSecureServer({ cert: NODE_CERTIFICATE, key: NODE_KEY });
   server.on('secureConnection', (socket: TLSSocket & { servername: unknown }) => names.push(socket.servername));
-  server.on('stream', (stream) =>
+  server.on('stream', (stream: ServerHttp2Stream) =>
     stream.respond({ 'content-type': 'application/grpc', 'grpc-status': status.NOT_FOUND }, { endStream: true }),
   );
   await once(server.listen(0, host), 'listening');

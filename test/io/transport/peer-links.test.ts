@@ -126,7 +126,7 @@ it('gives up on a silent peer, and counts the messages that it cannot send', asy
   const unreachable: MemberId[] = [];
   let now = 0;
   const advance = (ms: number): void => {
-    for (const end = now + ms; now < end; ) {
+    for (const end = now + ms; now < end;) {
       now += 50;
       t.mock.timers.tick(50);
     }

@@ -1,7 +1,7 @@
 /** Compares the rules that are reported as unmet with what happens to each shard. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { planShards } from '../../../src/core/sharding/placement/planner.ts';
 import { placementOf, unmetRules } from '../../../src/model/health/unmet-rules.ts';
 import type { Boot, NodeId } from '../../../src/model/ids.ts';
@@ -42,7 +42,7 @@ function rules(targets: readonly string[], maxLength: number): fc.Arbitrary<Shar
   );
 }
 
-it('every shard that breaks a rule or lacks a standby is reported, and every reported rule has such a shard', () => {
+it('every shard that breaks a rule or lacks a standby is reported, and every reported rule has such a shard', async () => {
   const zoneLists = fc.constantFrom('aaaa', 'aabb', 'abab', 'abcd');
   const property = fc.property(
     rules(Object.keys(FORBIDDEN), 4),
@@ -83,7 +83,7 @@ it('every shard that breaks a rule or lacks a standby is reported, and every rep
         );
     },
   );
-  fc.assert(property, { seed: 1, numRuns: 1_000 });
+  await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
 
 it('a rule that cannot be met on its own is reported alone, and rules that conflict are reported together', () => {

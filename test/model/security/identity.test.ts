@@ -1,14 +1,14 @@
 /** Tests how identities are represented as URIs in certificates. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Identity, identityUri, parseIdentityUri } from '../../../src/model/security/identity.ts';
 
 const domain = '0123456789abcdef';
 
-it('an identity round-trips through its URI for any user name', () => {
+it('an identity round-trips through its URI for any user name', async () => {
   const users = fc.string({ minLength: 1, unit: 'grapheme' });
-  fc.assert(
+  await fc.assert(
     fc.property(users, fc.option(fc.nat(), { nil: undefined }), (user, since) => {
       const identity: Identity = { kind: 'user', domain, user, ...(since !== undefined && { since }) };
       assert.deepEqual(parseIdentityUri(identityUri(identity)), identity);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { crc64IsoOfBytes, crc64IsoOfText, type Crc64 } from '../../../src/base/crc64.ts';
 import { murmur32OfBytes, murmur32OfText } from '../../../src/base/murmur3.ts';
@@ -48,17 +48,17 @@ const refused = (act: () => unknown): void =>
   assert.throws(act, (error) => error instanceof ShardKeyError && error.code === 'FUNK_SHARD_KEY');
 
 describe('shard functions', () => {
-  it('compute CRC-64/ISO, matching the catalog’s check value and the bitwise definition', () => {
+  it('compute CRC-64/ISO, matching the catalog’s check value and the bitwise definition', async () => {
     assert.equal(whole(crc64IsoOfText('123456789')), 0xb909_56c7_75a4_1001n);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) =>
         assert.equal(whole(crc64IsoOfBytes(bytes)), crc64Slowly(bytes)),
       ),
     );
-    fc.assert(fc.property(texts, (text) => assert.equal(whole(crc64IsoOfText(text)), crc64Slowly(utf8(text)))));
+    await fc.assert(fc.property(texts, (text) => assert.equal(whole(crc64IsoOfText(text)), crc64Slowly(utf8(text)))));
   });
 
-  it('match clusterfunk’s shards, which are the unsigned 64-bit checksum modulo the shard count', () => {
+  it('match clusterfunk’s shards, which are the unsigned 64-bit checksum modulo the shard count', async () => {
     for (const [text, of50, of10000, of65535] of VECTORS) {
       assert.deepEqual(
         [50, 10_000, 65_535].map((count) => crc64Shard(text, count)),
@@ -66,18 +66,18 @@ describe('shard functions', () => {
         text,
       );
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), counts, (bytes, count) =>
         assert.equal(crc64Shard(bytes, count), Number(crc64Slowly(bytes) % BigInt(count))),
       ),
     );
   });
 
-  it('map an integer to its remainder, whether it is a number or a bigint', () => {
+  it('map an integer to its remainder, whether it is a number or a bigint', async () => {
     assert.equal(crc64Shard(10_000, 10_000), 0);
     assert.equal(crc64Shard(Number.MAX_SAFE_INTEGER, 10_000), 991);
     assert.equal(crc64Shard(2n ** 64n - 1n, 10_000), 1_615);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.maxSafeNat(), counts, (key, count) => {
         assert.equal(crc64Shard(key, count), key % count);
         assert.equal(crc64Shard(BigInt(key), count), key % count);
@@ -85,9 +85,9 @@ describe('shard functions', () => {
     );
   });
 
-  it('compute MurmurHash3, with equal results for a string and its bytes, and for a number and a bigint', () => {
+  it('compute MurmurHash3, with equal results for a string and its bytes, and for a number and a bigint', async () => {
     for (const [text, hash] of MURMUR) assert.equal(murmur32OfText(text), hash, text);
-    fc.assert(
+    await fc.assert(
       fc.property(texts, fc.maxSafeNat(), counts, (text, key, count) => {
         assert.equal(murmur32OfText(text), murmur32OfBytes(utf8(text)));
         assert.equal(murmur3Shard(text, count), murmur3Shard(utf8(text), count));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseRequestTimeout, parseTimeout } from '../../../cmd/funkctl/options.ts';
 import { readOption } from '../../../src/config/option-table.ts';
 import { formatDuration, formatExactDuration, parseDuration } from '../../../src/model/text/durations.ts';
@@ -29,10 +29,10 @@ describe('parseDuration', () => {
     for (const text of invalid) assert.equal(parseDuration(text), undefined, text);
   });
 
-  it('parses the output of each formatter to within its smallest unit', () => {
+  it('parses the output of each formatter to within its smallest unit', async () => {
     const lastUnitMs = (text: string): number => parseDuration(`1${/[a-z]+$/.exec(text)?.[0]}`) ?? 0;
     const times = fc.oneof(fc.nat(70_000), fc.nat(2 * DAY_MS), fc.integer({ min: 0, max: 4_000 * DAY_MS }));
-    fc.assert(
+    await fc.assert(
       fc.property(times, (ms) => {
         assert.equal(parseDuration(formatExactDuration(ms)), ms);
         for (const text of [formatDuration(ms), formatDuration(ms, 'short')])

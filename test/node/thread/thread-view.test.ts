@@ -1,7 +1,7 @@
 /** Tests that a view that is sent to another thread incrementally equals the original. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { MemberView, NodeView } from '../../../src/model/node/node-view.ts';
 import { ViewReceiver, ViewSender } from '../../../src/node/thread/thread-view.ts';
 import { fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
@@ -63,8 +63,8 @@ describe('a view that is sent to another thread', () => {
       assert.deepEqual(receiver.take(sender.respond(changed, receiver.edition)), changed);
     });
 
-  it('arrives intact, regardless of what changed since the previous one and which responses were lost', () => {
-    fc.assert(
+  it('arrives intact, regardless of what changed since the previous one and which responses were lost', async () => {
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 30 }), (changes) => {
         const sender = new ViewSender();
         const receiver = new ViewReceiver();

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { inspect } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { putting } from '../../../src/recipes/store/store.ts';
 import { budget } from '../../budget.ts';
@@ -38,7 +38,7 @@ describe('the result of once', () => {
 
   it('equals a structured clone of any value', async () => {
     const anything = fc.anything({ withBigInt: true, withMap: true, withSet: true, stringUnit: 'binary' });
-    const property = fc.asyncProperty(anything, (value) => assertShared([value], structuredClone([value])));
+    const property = fc.property(anything, (value) => assertShared([value], structuredClone([value])));
     await fc.assert(property, { numRuns: budget({ quick: 30, full: 500, long: 5_000 }) });
   });
 

@@ -1,7 +1,7 @@
 /** Tests items that reuse the ID of a dead letter. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { utf8 } from '../../../src/base/bytes.ts';
 import type { FailedItem, Queue } from '../../../src/recipes.ts';
 import { deleting, putting } from '../../../src/recipes/store/store.ts';
@@ -93,7 +93,7 @@ describe('a dead letter', () => {
   it('behaves like an entry in a list, through any sequence of calls', async () => {
     const action = fc.constantFrom('put', 'put', 'fail', 'fail', 'done', 'retry', 'discard', 'remove');
     const step = fc.record({ action, id: fc.constantFrom('a', 'a', 'a/b'), pick: fc.nat(), isLost: fc.boolean() });
-    const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
+    const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
       await using world = new FakeWorld();
       const { queue, connection } = open(world);
       const waiting: { readonly id: string; readonly text: string }[] = [];

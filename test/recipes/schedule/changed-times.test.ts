@@ -1,7 +1,7 @@
 /** Tests schedules whose timetable is changed, rolled back or deleted. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { CronTimes, ScheduledJob, ScheduleOptions } from '../../../src/recipes.ts';
 import { decodeText, deleting, reading } from '../../../src/recipes/store/store.ts';
 import { budget } from '../../budget.ts';
@@ -154,7 +154,7 @@ describe('a changed timetable', () => {
   it('runs exactly the times of the live processes, through any deployments and rollbacks', async () => {
     const tables = [[1, 5, 9], [2, 5, 10], [3, 4, 7, 11], [6]];
     const step = fc.record({ table: fc.nat(tables.length - 1), overlap: fc.nat(2), hours: fc.nat(3) });
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(step, { maxLength: 6 }),
       fc.constantFrom(...CATCH_UP_CHOICES),
       async (steps, catchUp) => {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CronExpression } from '../../../src/recipes/schedule/cron.ts';
 import { budget } from '../../budget.ts';
 
@@ -89,7 +89,7 @@ describe('cron expressions', () => {
     assert.equal(next('5/20 1,2 * JAN *', '2030-01-01T01:45:00Z'), '2030-01-01T02:05:00');
   });
 
-  it('agree with a day-by-day calendar search for the whole 0.2.0 grammar', () => {
+  it('agree with a day-by-day calendar search for the whole 0.2.0 grammar', async () => {
     const fields = fc.tuple(
       ...([fieldBetween(0, 59), fieldBetween(0, 59), fieldBetween(0, 23), fieldBetween(1, 31)] as const),
       fieldBetween(1, 12, 'jan FEB mar apr May jun jul aug sep oct nov dec'.split(' ')),
@@ -107,7 +107,7 @@ describe('cron expressions', () => {
         after = expected + (round % 2) * DAY_MS;
       }
     });
-    fc.assert(agrees, { numRuns: budget({ quick: 300, full: 1_500, long: 100_000 }), seed: 1 });
+    await fc.assert(agrees, { numRuns: budget({ quick: 300, full: 1_500, long: 100_000 }), seed: 1 });
   });
 
   it('accept nicknames, ?, ranges that end on Sunday, and the last or nth day', () => {

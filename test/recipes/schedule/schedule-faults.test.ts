@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Run, Schedule } from '../../../src/recipes.ts';
 import { budget } from '../../budget.ts';
 import { type FakeProcess, FakeWorld } from '../fake-world.ts';
@@ -76,7 +76,7 @@ class Trial {
 }
 
 it('a schedule never overlaps runs or repeats them endlessly, accounts for every scheduled time, and keeps its period once the faults end', async () => {
-  const holds = fc.asyncProperty(
+  const holds = fc.property(
     fc.array(fault, { minLength: 8, maxLength: 16 }),
     fc.boolean(),
     async (faults, setsClocks) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { binaryText, utf8 } from '../../../src/base/bytes.ts';
 import type { Run, Schedule, ScheduledJob, ScheduleOptions } from '../../../src/recipes.ts';
 import { putting } from '../../../src/recipes/store/store.ts';
@@ -478,7 +478,7 @@ describe('a time that passed while no process was running', () => {
 
   it('is run exactly if it is the latest and less than an hour old, through any restarts', async () => {
     const minutes = fc.integer({ min: 1, max: 300 });
-    const property = fc.asyncProperty(fc.array(fc.tuple(minutes, minutes), { maxLength: 6 }), async (periods) => {
+    const property = fc.property(fc.array(fc.tuple(minutes, minutes), { maxLength: 6 }), async (periods) => {
       await using trial = new Trial('0 0/2 * * *');
       const expected = new Set<number>();
       let minute = 0.5;

@@ -36,7 +36,7 @@ async function startNode(options: Partial<NodeOptions>): Promise<FunkNode> {
 async function fill(queue: Queue, bytes: number, burst: number): Promise<number> {
   let count = 0;
   for (const size of [bytes, bytes >> 5, bytes >> 10, 0])
-    for (let isFull = false; !isFull; ) {
+    for (let isFull = false; !isFull;) {
       const puts = await Promise.allSettled(Array.from({ length: burst }, () => queue.put(new Uint8Array(size))));
       count += puts.filter(({ status }) => status === 'fulfilled').length;
       isFull = puts.some(({ status }) => status === 'rejected');

@@ -224,10 +224,10 @@ describe('a shard that has moved', () => {
     };
     const waiting = say(at.client, '1');
     // The first refusal has to wait for the connection to be established.
-    for (const end = performance.now() + 60_000; refusals === 0 && performance.now() < end; ) await sleep(5);
+    for (const end = performance.now() + 60_000; refusals === 0 && performance.now() < end;) await sleep(5);
     await sleep(150);
     // The call may be in the middle of a retry.
-    for (const end = performance.now() + 60_000; at.calls.counts().waiting === 0 && performance.now() < end; )
+    for (const end = performance.now() + 60_000; at.calls.counts().waiting === 0 && performance.now() < end;)
       await sleep(1);
     assert.equal(at.calls.counts().waiting, 1);
     assert.equal(at.calls.counts().channels, 1);

@@ -98,7 +98,7 @@ async function silentPort(): Promise<number> {
   const port = Number(line);
   child.kill('SIGSTOP');
   open.push(() => child.kill('SIGKILL'));
-  for (let isTaken = true; isTaken; ) {
+  for (let isTaken = true; isTaken;) {
     const socket = connect(port, '127.0.0.1').on('error', () => undefined);
     open.push(() => socket.destroy());
     isTaken = await Promise.race([once(socket, 'connect').then(() => true), sleep(500, false)]);

@@ -3,7 +3,7 @@ import { Metadata } from '@grpc/grpc-js';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
-import { constants, createServer } from 'node:http2';
+import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { it } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -17,7 +17,7 @@ const OPTIONS = { timeout: 60_000 };
 for (const code of [constants.NGHTTP2_NO_ERROR, constants.NGHTTP2_ENHANCE_YOUR_CALM])
   it(`resends all messages of a call that a GOAWAY with code ${code} has excluded`, OPTIONS, async (t) => {
     // The owner echoes the first call on each connection, and refuses the second once it has arrived in full.
-    const owner = createServer().on('stream', (stream) => {
+    const owner = createServer().on('stream', (stream: ServerHttp2Stream) => {
       stream.on('error', () => undefined);
       if (stream.id !== 1) return void stream.resume().on('end', () => stream.session?.goaway(code, 1));
       stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true });

@@ -213,7 +213,7 @@ export class WordClient {
     const { host, port } = server.endpoint;
     this.client = new Client(`${host}:${port}`, channelCredentials, {
       'grpc.use_local_subchannel_pool': 1,
-      // Node.js 26 does not accept an IP address as the TLS server name.
+      // Node.js does not accept an IP address as the TLS server name.
       'grpc.ssl_target_name_override': 'owner.test',
     });
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { Announcement, legacyReply } from '../../../src/servers/discovery/announcement.ts';
 import { joinLabels } from '../../../src/servers/discovery/mdns-socket.ts';
@@ -327,9 +327,9 @@ describe('the service table', () => {
     assert.equal(table.unresolved().length, 4096);
   });
 
-  it('never throws, regardless of the order in which records arrive', () => {
+  it('never throws, regardless of the order in which records arrive', async () => {
     const record = fc.constantFrom(...allRecords(ours), ...ours.goodbye().answers);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.array(record), fc.nat(200_000))), (packets) => {
         const table = openTable();
         let now = 0;

@@ -109,7 +109,9 @@ it("a caller's address is written as host:port, whatever its family", () => {
 it('ReadEvents returns the whole history, or the part since the given age', async (t) => {
   t.mock.timers.enable({ apis: ['Date'], now: 90_000 });
   const records = [0, 80_000, 85_000].map((at) => ({ at, kind: 'command' as const, text: 'drain' }));
-  const { call } = await localLeader(t, { history: { note: assert.fail, read: () => Promise.resolve(records) } });
+  const { call } = await localLeader(t, {
+    history: { note: () => assert.fail(), read: () => Promise.resolve(records) },
+  });
   const times = async (sinceMs: number): Promise<unknown[]> =>
     (await call<{ events: Message[] }>('Operations/ReadEvents', { sinceMs })).events.map(({ atMs }) => atMs);
   assert.deepEqual([await times(0), await times(5_000)], [[0, 80_000, 85_000], [85_000]]);
@@ -117,7 +119,9 @@ it('ReadEvents returns the whole history, or the part since the given age', asyn
 
 it('ReadEvents says whether its limit has omitted events', async (t) => {
   const records = Array.from({ length: 1_001 }, (_, at) => ({ at, kind: 'command' as const, text: 'drain' }));
-  const { call } = await localLeader(t, { history: { note: assert.fail, read: () => Promise.resolve(records) } });
+  const { call } = await localLeader(t, {
+    history: { note: () => assert.fail(), read: () => Promise.resolve(records) },
+  });
   const read = async (limit: number): Promise<unknown[]> => {
     const { events, more } = await call<{ events: Message[]; more: boolean }>('Operations/ReadEvents', { limit });
     return [events.length, more];

@@ -364,7 +364,9 @@ describe('handling of malformed input', () => {
         );
       });
     const garbled = await send(Buffer.from([0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]));
-    assert.equal(garbled?.code, status.INVALID_ARGUMENT);
+    // gRPC specifies this code for a request that cannot be parsed.
+    assert.equal(garbled?.code, status.INTERNAL);
+    assert.match(garbled.details, /^Error deserializing request/);
     const huge = await send(Buffer.alloc(5 * 1024 * 1024, 0x41));
     assert.equal(huge?.code, status.RESOURCE_EXHAUSTED);
     assert.deepEqual(node.handle.calls, []);

@@ -2,7 +2,6 @@
 import { BlockCoverage } from '../marks/block-coverage.ts';
 import { extendFaultPeriod } from './options.ts';
 import type { SeedJob, SeedReport } from './parallel.ts';
-import { findRuntimeCorruption } from './runtime-check.ts';
 
 /** The number of earlier seeds that a failure lists. */
 const LISTED_SEEDS_MAX = 64;
@@ -29,9 +28,7 @@ async function run({ seed, longer, overrides }: SeedJob): Promise<void> {
 
 /** Describes the state of this process, which is the only evidence if the failed seed passes when it runs alone. */
 function diagnostics(): string {
-  const corruption = findRuntimeCorruption();
   const omitted = earlierSeeds.length > LISTED_SEEDS_MAX ? '... ' : '';
   const seeds = earlierSeeds.slice(-LISTED_SEEDS_MAX).join(' ') || 'none';
-  const history = `Earlier seeds in this worker (Node.js ${process.version}): ${omitted}${seeds}`;
-  return corruption === undefined ? history : `${corruption}\n${history}`;
+  return `Earlier seeds in this worker (Node.js ${process.version}): ${omitted}${seeds}`;
 }

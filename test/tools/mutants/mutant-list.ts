@@ -2,8 +2,8 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { join } from 'node:path';
-import type { Node } from 'typescript/unstable/ast';
-import { API } from 'typescript/unstable/sync';
+import type { Node } from 'typescript/ast';
+import { API } from 'typescript/sync';
 import { tempDir } from '../../support/temp-dir.ts';
 import { type Edit, generateEdits } from './operators.ts';
 import { withSwitches } from './switches.ts';
@@ -78,13 +78,13 @@ function readTrees(paths: readonly string[], use: (tree: Node, place: number) =>
     noLib: true,
     noResolve: true,
     types: [],
-    target: 'es2023',
+    target: 'es2025',
     module: 'nodenext',
   };
   writeFileSync(config, JSON.stringify({ compilerOptions, files: paths }));
   const api = new API();
   try {
-    const program = api.updateSnapshot({ openProject: config }).getProject(config)?.program;
+    const program = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config)?.program;
     for (const [place, path] of paths.entries()) {
       const tree = program?.getSourceFile(path);
       if (tree === undefined) throw new Error(`${path} could not be parsed`);

@@ -18,7 +18,7 @@ import {
   type NumericLiteral,
   type PrefixUnaryExpression,
   SyntaxKind,
-} from 'typescript/unstable/ast';
+} from 'typescript/ast';
 
 export interface Edit {
   readonly kind: string;

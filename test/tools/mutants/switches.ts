@@ -3,7 +3,7 @@
  * `($m(7) ? (a <= b) : $m(8) ? (a >= b) : (a < b))`. Tests are therefore loaded once and run against each mutant in
  * turn, and tests that never reach a mutant can be skipped for it (mutant schemata, Untch, Offutt and Harrold 1993).
  */
-import { type Node, SyntaxKind } from 'typescript/unstable/ast';
+import { type Node, SyntaxKind } from 'typescript/ast';
 import type { Edit } from './operators.ts';
 
 /** The name of the function that the instrumented code calls with a mutant's number to check whether it is active. */

@@ -7,7 +7,7 @@
  * the test takes.
  */
 import { existsSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
-import fastCheck from 'fast-check';
+import * as fastCheck from 'fast-check';
 import type * as RaftSimulation from '../../core/raft/simulation.ts';
 import type * as Schedules from '../../core/raft/schedules.ts';
 import type * as Model from '../../core/sharding/model/cluster.ts';

@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { loadSync } from '@grpc/proto-loader';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DecodeError } from '../../../src/base/errors.ts';
 import { FIELDS } from '../../../src/gen/etcd-messages.ts';
 import {
@@ -89,10 +89,10 @@ function normalize(value: unknown): unknown {
   );
 }
 
-test('encoding and decoding match the protobuf library', () => {
+test('encoding and decoding match the protobuf library', async () => {
   for (const name of NAMES) {
     const codec = library[name] as Codec;
-    fc.assert(
+    await fc.assert(
       fc.property(arbitraryMessage(name), (message) => {
         const bytes = encodeMessage(name, message);
         assert.deepEqual(normalize(codec.deserialize(Buffer.from(bytes))), normalize(message), name);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ByteReader, ByteWriter, utf8 } from '../../../src/base/bytes.ts';
 import { DecodeError } from '../../../src/base/errors.ts';
 import { memberId } from '../../../src/model/ids.ts';
@@ -90,8 +90,8 @@ function decoded(bytes: Uint8Array): RaftMessage {
 }
 
 describe('encoded Raft messages', () => {
-  it('round-trip', () => {
-    fc.assert(
+  it('round-trip', async () => {
+    await fc.assert(
       fc.property(message, (value) => {
         const back = decoded(encodeRaftMessage(value));
         assert.deepEqual(JSON.parse(JSON.stringify(back)), JSON.parse(JSON.stringify(value)));
@@ -134,8 +134,8 @@ describe('encoded Raft messages', () => {
     assert.ok(encodeRaftMessage(heartbeat).length <= 16);
   });
 
-  it('are rejected or remain valid when truncated, extended or altered, and never cause an exception', () => {
-    fc.assert(
+  it('are rejected or remain valid when truncated, extended or altered, and never cause an exception', async () => {
+    await fc.assert(
       fc.property(message, fc.nat(), fc.nat(255), fc.nat(), (value, where, byte, cut) => {
         const bytes = encodeRaftMessage(value);
         assert.ok(decodeRaftMessage(bytes.subarray(0, cut % bytes.length)) instanceof DecodeError);
@@ -149,8 +149,8 @@ describe('encoded Raft messages', () => {
     );
   });
 
-  it('never cause an exception when they are random bytes', () => {
-    fc.assert(
+  it('never cause an exception when they are random bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.integer({ min: 0, max: 13 }), (bytes, kind) => {
         decodeRaftMessage(bytes);
         decodeRaftMessage(new Uint8Array([1, kind, ...bytes]));
@@ -184,8 +184,8 @@ describe('encoded Raft messages', () => {
 });
 
 describe('encoded entries and configurations', () => {
-  it('round-trip', () => {
-    fc.assert(
+  it('round-trip', async () => {
+    await fc.assert(
       fc.property(configuration, data, term, (value, what, itsTerm) => {
         assert.deepEqual(decodeConfiguration(encodeConfiguration(value)), value);
         const entry: Entry = { ...what, term: itsTerm, index: 7 as LogIndex };

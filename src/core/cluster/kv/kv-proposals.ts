@@ -145,7 +145,7 @@ export class KvProposals {
     if (this.#hasStoreRequests || this.#context.ownMember.replica.state.kv.needsFullQuota) this.#beginHistory(now);
     const { admitted, shares } = this.#admit();
     const gathered = this.#withinQuota(admitted);
-    for (let from = 0; from < gathered.length; ) {
+    for (let from = 0; from < gathered.length;) {
       const to = endOfBatch(gathered, from);
       const requests = this.#order.admit(from === 0 && to === gathered.length ? gathered : gathered.slice(from, to));
       const share = shares.size === 0 ? 0 : requests.reduce((sum, request) => sum + (shares.get(request) ?? 0), 0);

@@ -75,7 +75,7 @@ export class ImageStream {
   }
 
   *#eachPart(): Generator<Uint8Array> {
-    for (let offset = 0; offset < this.length; ) {
+    for (let offset = 0; offset < this.length;) {
       const part = this.read(offset);
       offset += part.length;
       yield part;

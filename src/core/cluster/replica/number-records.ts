@@ -22,13 +22,7 @@ import type { ReplicatedState } from './replicated-state.ts';
  * - `chosen-hash`: unused, but stored by versions 0.6.0 to 0.10.0, so it must not be mistaken for a removed node.
  */
 export type RecordName =
-  | 'min-voters'
-  | 'several-machines'
-  | 'declared-size'
-  | 'shrunk-from'
-  | 'all-read'
-  | 'adaptive-timing'
-  | 'chosen-hash';
+  'min-voters' | 'several-machines' | 'declared-size' | 'shrunk-from' | 'all-read' | 'adaptive-timing' | 'chosen-hash';
 
 /** Larger numbers are clamped to this value. */
 const VALUE_MAX = 15;

@@ -132,7 +132,7 @@ export class LevelSearch {
   }
 
   *#descend(): Sliced<void> {
-    for (let hasMoved = true; hasMoved; ) {
+    for (let hasMoved = true; hasMoved;) {
       hasMoved = false;
       // A target that cannot be relieved drops out until the next pass.
       const remaining = [...this.#open];

@@ -15,7 +15,7 @@ export const SLICE_PAUSE_MS = 1;
 
 /** Runs one slice. Returns the result if the computation has finished. */
 export function runSlice<Result>(steps: Sliced<Result>): { readonly result: Result } | undefined {
-  for (let work = 0; work < SLICE_WORK; ) {
+  for (let work = 0; work < SLICE_WORK;) {
     const step = steps.next();
     if (step.done === true) return { result: step.value };
     work += step.value;

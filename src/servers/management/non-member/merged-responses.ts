@@ -86,13 +86,7 @@ export type OwnMemberField =
 
 /** The fields of clusterfunk's status that a non-member fills in itself. */
 type OwnManagepbField =
-  | 'localNodeId'
-  | 'serfNodeCount'
-  | 'localRole'
-  | 'localState'
-  | 'clusterName'
-  | 'error'
-  | 'yourIp';
+  'localNodeId' | 'serfNodeCount' | 'localRole' | 'localState' | 'clusterName' | 'error' | 'yourIp';
 
 const mergeStatus: Merge<GetStatusResponse__Output> = (own, theirs) => {
   if (own.status === null) return own;

@@ -101,10 +101,7 @@ export class Upstream implements Disposable {
     const problems: string[] = [];
     const probes: Promise<void>[] = [];
     const withLeader = (): UpstreamNode | undefined => responded.find(({ hasLeader }) => hasLeader);
-    let onResponse = (): void => undefined;
-    const firstResponse = new Promise<void>((resolve) => {
-      onResponse = resolve;
-    });
+    const { promise: firstResponse, resolve: onResponse } = Promise.withResolvers<void>();
     for (const member of candidates) {
       if (withLeader() !== undefined || this.#isClosed) break;
       const probe = this.#probe(member).then(

@@ -166,7 +166,7 @@ export class SetReader {
 
   /** Reads pages until `visit` returns false or time runs out. Returns the key after which the list continues. */
   async #scan(query: TasksRequest, visit: (rows: readonly Row[]) => boolean): Promise<string> {
-    for (let { key } = query; ; ) {
+    for (let { key } = query; ;) {
       const { tasks, nextKey } = await this.#readPage({ ...query, key: key ?? '' });
       if (!visit(tasks) || nextKey === '' || performance.now() >= this.#scanUntil) return nextKey;
       key = nextKey;

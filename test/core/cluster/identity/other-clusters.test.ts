@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ReplicatedState, replacedMember } from '../../../../src/core/cluster/replica/replicated-state.ts';
 import { conflictAdvice } from '../../../../src/core/cluster/identity/conflict-advice.ts';
 import { prevails } from '../../../../src/core/cluster/identity/merge-rules.ts';
@@ -21,7 +21,7 @@ function claim(clusterId: ClusterId, changes: Partial<ClusterClaim> = {}): Clust
 }
 
 describe('the rule that decides which of two clusters continues', () => {
-  it('gives the same result on both sides, for any two claims', () => {
+  it('gives the same result on both sides, for any two claims', async () => {
     const parts = fc.record({
       voters: fc.nat({ max: 3 }),
       learners: fc.nat({ max: 1 }),
@@ -30,7 +30,7 @@ describe('the rule that decides which of two clusters continues', () => {
       mapIndex: fc.nat({ max: 3 }),
       replaces: fc.subarray([A, B, C]),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         parts,
         parts,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { withTimeLimit } from '../../../../src/api/abortable.ts';
 import { OutcomeUnknownError } from '../../../../src/api/handle-errors.ts';
 import { type KvSend, KvClient } from '../../../../src/api/kv/kv-client.ts';
@@ -182,7 +182,7 @@ describe("a client's writes to one key", () => {
     const fates = fc.array(fc.constantFrom<Fate>(0, 0, 0, 0, 10, 50, 'request lost', 'response lost'), {
       minLength: 40,
     });
-    const property = fc.asyncProperty(calls, fates, async (writes, faults) => {
+    const property = fc.property(calls, fates, async (writes, faults) => {
       const link = new Link(simulation, leaderOf(simulation), 10);
       const { client } = link;
       await link.finish([client.delete({ prefix: '' })]);

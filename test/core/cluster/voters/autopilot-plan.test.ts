@@ -1,7 +1,7 @@
 /** Tests how a leader changes the membership of its Raft group. See raft.md 9.4. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type AutopilotInput,
   isViable,
@@ -412,8 +412,8 @@ describe('a voter that is stopping', () => {
 describe('the plan for any situation', () => {
   const names = fc.subarray([A, B, C, D, E, F]);
 
-  it('raft.md 9.4: never removes a vote if that leaves fewer healthy voters than a majority', () => {
-    fc.assert(
+  it('raft.md 9.4: never removes a vote if that leaves fewer healthy voters than a majority', async () => {
+    await fc.assert(
       fc.property(names, names, names, names, fc.boolean(), (voters, learners, alive, retiring, isNewCluster) => {
         const absent = Object.fromEntries(
           [A, B, C, D, E, F].filter((one) => one !== A && !alive.includes(one)).map((one) => [one, 300_000]),
@@ -444,8 +444,8 @@ describe('the plan for any situation', () => {
     );
   });
 
-  it('converges on an odd number of voters', () => {
-    fc.assert(
+  it('converges on an odd number of voters', async () => {
+    await fc.assert(
       fc.property(names, fc.constantFrom(1, 3, 5, 7), (alive, votersWanted) => {
         const all = [...new Set([A, ...alive])];
         const { configuration } = settle({ alive: all, votersWanted });

@@ -1,7 +1,7 @@
 /** Compares the voters that the leader chooses with the best of all possible sets. See raft.md 9.4. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type AutopilotInput, nextChange } from '../../../../src/core/cluster/voters/autopilot-plan.ts';
 import { planStops } from '../../../../src/core/cluster/voters/stop-plan.ts';
 import type { MembershipChange } from '../../../../src/core/raft/messages.ts';
@@ -72,7 +72,7 @@ function subsets(from: readonly MemberId[], size: number): MemberId[][] {
     : from.flatMap((one, at) => subsets(from.slice(at + 1), size - 1).map((rest) => [one, ...rest]));
 }
 
-it('after every start, failure and stop, the voters reach the best spread without losing fault tolerance', () => {
+it('after every start, failure and stop, the voters reach the best spread without losing fault tolerance', async () => {
   const scenarios = fc.record({
     zones: fc.array(fc.constantFrom(...'aaabbcd'), { minLength: 4, maxLength: 10 }),
     votersWanted: fc.constantFrom(3, 5, 7),
@@ -124,7 +124,7 @@ it('after every start, failure and stop, the voters reach the best spread withou
       assert.equal(spread(voters), best);
     }
   });
-  fc.assert(property, { seed: TEST_SEED, numRuns: budget({ quick: 300, full: 5_000 }) });
+  await fc.assert(property, { seed: TEST_SEED, numRuns: budget({ quick: 300, full: 5_000 }) });
 });
 
 it('a vote moves only while the cluster is healthy and otherwise idle', () => {

@@ -80,7 +80,7 @@ describe("sharding: a holder whose leader's clock runs at a different rate", () 
     let leaderNow = 0;
     const told: unknown[] = [];
     const live = (forMs: number, rate: number): void => {
-      for (const end = rig.now + forMs; rig.now < end; ) {
+      for (const end = rig.now + forMs; rig.now < end;) {
         rig.pass(50);
         leaderNow += 50 * rate;
         for (const renewal of rig.renewals()) {

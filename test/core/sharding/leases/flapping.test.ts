@@ -49,7 +49,7 @@ class ThreeNodes {
   /** Runs for `ms` while the named nodes renew normally. */
   live(ms: number, ...names: readonly string[]): this {
     const { rig } = this;
-    for (const end = rig.now + ms; rig.now < end; ) {
+    for (const end = rig.now + ms; rig.now < end;) {
       rig.pass(Math.min(90, end - rig.now));
       if (rig.unapplied !== undefined) rig.applyAppended();
       rig.step({ kind: 'released', version: rig.lastIndex });

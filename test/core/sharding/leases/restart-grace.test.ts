@@ -23,7 +23,7 @@ function withoutB(restartGraceMs = GRACE_MS): Rig {
 
 /** Runs for `ms` while `c` keeps renewing, or until a map is proposed. */
 function wait(rig: Rig, ms: number): void {
-  for (const end = rig.now + ms; rig.now < end && rig.unapplied === undefined; ) rig.pass(50).hear('c');
+  for (const end = rig.now + ms; rig.now < end && rig.unapplied === undefined;) rig.pass(50).hear('c');
 }
 
 describe('a node that stops gracefully', () => {

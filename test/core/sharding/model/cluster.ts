@@ -300,13 +300,15 @@ export class Cluster implements ModelEnvironment {
     const active = member.machine.activeMap();
     if (command?.kind !== 'shardPropose' || active === undefined) return;
     for (let shard = 0; shard < SHARDS; shard++) {
-      const loser = active.owners[active.ownerOf[shard] as number];
-      const winner = command.owners[command.ownerOf[shard] as number];
+      const loser: Owner | undefined = active.owners[active.ownerOf[shard] as number];
+      const winner: Owner | undefined = command.owners[command.ownerOf[shard] as number];
       if (loser === undefined || (loser.node === winner?.node && loser.boot === winner.boot)) continue;
-      const serving = this.#members.find(({ name, boot }) => name === loser.node && boot === loser.boot);
-      const serves = serving?.owns(shard as ShardId) !== undefined;
+      const serving: Member | undefined = this.#members.find(
+        ({ name, boot }) => name === loser.node && boot === loser.boot,
+      );
+      const serves: boolean = serving?.owns(shard as ShardId) !== undefined;
       assert.ok(!serves, `SO-2: ${loser.node} still serves shard ${shard} that ${label(member)} commits away`);
-      const isWorking = serving?.holdsLease() === true && serving.working.has(shard as ShardId);
+      const isWorking: boolean = serving?.holdsLease() === true && serving.working.has(shard as ShardId);
       assert.ok(
         !isWorking,
         `SO-11: ${loser.node} is still releasing shard ${shard} that ${label(member)} commits away`,

@@ -94,7 +94,7 @@ function sumsOfSets(values: readonly number[]): number[] {
 /** Repeatedly takes out the set of nodes with the highest level of demand that can go nowhere else. */
 function findTiers(confined: readonly number[], setWeights: readonly number[], order: readonly number[]): Ranking[] {
   const tiers: Ranking[] = [];
-  for (let done = 0; done < confined.length - 1; ) {
+  for (let done = 0; done < confined.length - 1;) {
     let densest = 0;
     let highest = -1;
     for (let set = 1; set < confined.length; set++) {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Boot, NodeId } from '../../../../src/model/ids.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../../src/model/shards/shard-settings.ts';
 import { rollingUpdate, UPDATE_STEP_MS } from '../../../../src/core/sharding/placement/deployments.ts';
@@ -180,7 +180,7 @@ describe('a rolling update of ten nodes', () => {
   });
 });
 
-it('during an update, a node that keeps running never loses a shard to a node that starts', () => {
+it('during an update, a node that keeps running never loses a shard to a node that starts', async () => {
   const step = fc.record({
     starts: fc.array(fc.tuple(fc.nat(9), fc.constantFrom('v1', 'v2', 'v3'), fc.constantFrom(0.5, 1, 3)), {
       maxLength: 3,
@@ -192,7 +192,7 @@ it('during an update, a node that keeps running never loses a shard to a node th
     { replicas: 1 },
     { avoided: [{ from: 0, to: 3, node: node('nobody') }] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 12 }), settings, (steps, chosen) => {
       const cluster = new Cluster(97, chosen).start('v0', ['old']);
       for (const { starts, stops } of steps) {

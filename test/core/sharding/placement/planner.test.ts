@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Owner } from '../../../../src/model/shards/shard-map.ts';
 import {
   countLoads,
@@ -130,8 +130,8 @@ describe('sharding: the planner', () => {
     assert.equal(planShards({ ...request, candidates: [] }), undefined);
   });
 
-  it('moves no more shards than balancing requires, compared with every even assignment', () => {
-    fc.assert(
+  it('moves no more shards than balancing requires, compared with every even assignment', async () => {
+    await fc.assert(
       fc.property(situations, (situation) => {
         assert.equal(nodeMoves(situation.before, planFor(situation)), fewestMoves(situation));
       }),
@@ -139,8 +139,8 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('keeps loads within one shard of each other, and leaves frozen owners unchanged', () => {
-    fc.assert(
+  it('keeps loads within one shard of each other, and leaves frozen owners unchanged', async () => {
+    await fc.assert(
       fc.property(situations, (situation) => {
         const after = planFor(situation);
         const loads = loadsOf(after);
@@ -161,8 +161,8 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('is deterministic, and does not change its own plan', () => {
-    fc.assert(
+  it('is deterministic, and does not change its own plan', async () => {
+    await fc.assert(
       fc.property(situations, (situation) => {
         const after = planFor(situation);
         assert.deepEqual(planFor(situation), after);
@@ -183,8 +183,8 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('keeps owners sorted by node ID, with unique nodes and worker IDs', () => {
-    fc.assert(
+  it('keeps owners sorted by node ID, with unique nodes and worker IDs', async () => {
+    await fc.assert(
       fc.property(situations, (situation) => {
         const { owners } = planFor(situation);
         for (let i = 1; i < owners.length; i++) {

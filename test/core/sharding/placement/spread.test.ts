@@ -1,7 +1,7 @@
 /** Compares plans that use weights, zones, standbys, pins and a move cap with all possible assignments. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { NO_STANDBY } from '../../../../src/model/shards/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../../src/model/shards/shard-settings.ts';
@@ -107,8 +107,8 @@ function deviations(assignment: readonly number[], { weights, costs, pins }: Wei
 }
 
 describe('sharding: a weighted plan', () => {
-  it('gives every node its weighted share, rounded up or down, with the fewest possible moves', () => {
-    fc.assert(
+  it('gives every node its weighted share, rounded up or down, with the fewest possible moves', async () => {
+    await fc.assert(
       fc.property(fc.oneof(small(ONE, NO_PIN), small(ONE, fc.constantFrom(-1, -1, -1, 0, 1, 2))), (given) => {
         const after = planWeighed(given);
         const targets = Array.from(given.ownerOf, (_, shard) => NAMES.indexOf(nodeAt(after, shard) as NodeId));
@@ -127,8 +127,8 @@ describe('sharding: a weighted plan', () => {
     );
   });
 
-  it('keeps the busiest node within the cheapest shard of the best assignment if costs differ', () => {
-    fc.assert(
+  it('keeps the busiest node within the cheapest shard of the best assignment if costs differ', async () => {
+    await fc.assert(
       fc.property(small(fc.constantFrom(2, 2, 3, 7), NO_PIN), (given) => {
         const after = planWeighed(given);
         const targets = Array.from(given.ownerOf, (_, shard) => NAMES.indexOf(nodeAt(after, shard) as NodeId));
@@ -146,8 +146,8 @@ describe('sharding: a weighted plan', () => {
     );
   });
 
-  it('moves nothing when it is applied to its own result', () => {
-    fc.assert(
+  it('moves nothing when it is applied to its own result', async () => {
+    await fc.assert(
       fc.property(small(fc.constantFrom(1, 1, 2, 3, 7), fc.constantFrom(-1, -1, 0, 1)), (given) => {
         const after = planWeighed(given);
         const again = planWeighed({
@@ -209,8 +209,8 @@ function copiesOf({ owners, ownerOf, standbys = [] }: Plan, shard: number): Node
 }
 
 describe('sharding: standbys and zones', () => {
-  it('never puts two copies of a shard on one node, or in one zone if there are enough zones, even after changes', () => {
-    fc.assert(
+  it('never puts two copies of a shard on one node, or in one zone if there are enough zones, even after changes', async () => {
+    await fc.assert(
       fc.property(zoned, ({ traits, present, later, shardCount, settings }) => {
         const before = plan({ shardCount, candidates: present, traits, settings });
         const after = plan({ shardCount, previous: before, candidates: later, traits, settings, isFinal: true });
@@ -280,8 +280,8 @@ describe('sharding: standbys and zones', () => {
     assert.ok(promoted >= orphans * 0.9, `${promoted} of ${orphans} went to their standby`);
   });
 
-  it('does not move standbys if nothing changes', () => {
-    fc.assert(
+  it('does not move standbys if nothing changes', async () => {
+    await fc.assert(
       fc.property(zoned, ({ traits, present, shardCount, settings }) => {
         const before = plan({ shardCount, candidates: present, traits, settings });
         const again = plan({ shardCount, previous: before, candidates: present, traits, settings });
@@ -369,7 +369,7 @@ describe('sharding: a plan with two numberings', () => {
 });
 
 describe('sharding: costs together with an avoid rule', () => {
-  it('settle, instead of moving shards with every plan', () => {
+  it('settle, instead of moving shards with every plan', async () => {
     const cost = fc.integer({ min: 2, max: 10 });
     const cases = fc.tuple(
       fc.integer({ min: 6, max: 25 }),
@@ -387,6 +387,6 @@ describe('sharding: costs together with an avoid rule', () => {
       while (plans.length < 10) plans.push(plan({ ...request, previous: plans.at(-1) }));
       assert.deepEqual(plans.at(-1)?.ownerOf, plans.at(-2)?.ownerOf);
     });
-    fc.assert(settles, { numRuns: 200, seed: 1 });
+    await fc.assert(settles, { numRuns: 200, seed: 1 });
   });
 });

@@ -1,7 +1,7 @@
 /** Tests the planner's placement of tasks under random changes, by counting where each task ends up. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { NodeTraits } from '../../../../src/core/sharding/messages.ts';
 import { type Plan, planShards } from '../../../../src/core/sharding/placement/planner.ts';
 import { declaredSets, nextTaskTable } from '../../../../src/core/sharding/placement/task-binding.ts';
@@ -85,7 +85,7 @@ const SETS = fc.dictionary(fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f'), fc.int
 const STEPS = fc.array(fc.tuple(fc.nat(7), fc.nat(2)), { minLength: 10, maxLength: 25 });
 
 describe('the placement of numbered tasks', () => {
-  it('covers all tasks, and balances processes of one kind, whatever the others declare', () => {
+  it('covers all tasks, and balances processes of one kind, whatever the others declare', async () => {
     const check = (kinds: Counts[], steps: [number, number][]): void => {
       const cluster = new Cluster(300).start('web', {});
       const running = new Map<string, Counts>();
@@ -103,10 +103,10 @@ describe('the placement of numbered tasks', () => {
         }
       }
     };
-    fc.assert(fc.property(fc.array(SETS, { minLength: 3, maxLength: 3 }), STEPS, check), { numRuns: 40 });
+    await fc.assert(fc.property(fc.array(SETS, { minLength: 3, maxLength: 3 }), STEPS, check), { numRuns: 40 });
   });
 
-  it('moves almost only what a join or a stop requires', () => {
+  it('moves almost only what a join or a stop requires', async () => {
     let [moves, required] = [0, 0];
     const check = (counts: Counts, steps: [number, number][]): void => {
       const cluster = new Cluster(300).start('first', counts);
@@ -121,7 +121,7 @@ describe('the placement of numbered tasks', () => {
         required += needed;
       }
     };
-    fc.assert(fc.property(SETS, STEPS, check), { numRuns: 40 });
+    await fc.assert(fc.property(SETS, STEPS, check), { numRuns: 40 });
     assert.ok(moves <= 1.01 * required, `${moves} moves instead of ${required}`);
   });
 

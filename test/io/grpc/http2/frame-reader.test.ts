@@ -1,7 +1,7 @@
 /** Tests that frames are reassembled wherever the network splits them. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { FrameReader } from '../../../../src/io/grpc/http2/frame-reader.ts';
 import { frame } from '../frame-client.ts';
 
@@ -13,9 +13,9 @@ function readerOf(found: string[]): FrameReader {
 }
 
 describe('frames', () => {
-  it('are reassembled correctly however they are split', () => {
+  it('are reassembled correctly however they are split', async () => {
     const payloads = fc.array(fc.uint8Array({ maxLength: 30 }), { minLength: 1, maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(payloads, fc.array(fc.nat(40), { maxLength: 30 }), (bodies, cuts) => {
         const bytes = Buffer.concat(bodies.map((body, at) => frame('data', at, at + 1, body)));
         const found: string[] = [];

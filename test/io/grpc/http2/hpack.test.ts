@@ -1,7 +1,7 @@
 /** Tests header block decoding with the examples from RFC 7541, Huffman codes of every length, and invalid blocks. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { HpackDecoder } from '../../../../src/io/grpc/http2/hpack-decoder.ts';
 import { decodeHuffman } from '../../../../src/io/grpc/http2/huffman.ts';
 import { Http2Fault } from '../../../../src/io/grpc/http2/protocol.ts';
@@ -118,8 +118,8 @@ describe('header blocks', () => {
     }
   });
 
-  it('of arbitrary bytes are either decoded or rejected', () => {
-    fc.assert(
+  it('of arbitrary bytes are either decoded or rejected', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 5 }), (blocks) => {
         const decoder = new HpackDecoder(LIMIT);
         try {

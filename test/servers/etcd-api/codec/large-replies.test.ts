@@ -109,7 +109,7 @@ it('large results reach another node or thread unchanged', () => {
   for (const answer of answers) {
     const assembler = new ResponseAssembler();
     const chunks = responseChunks(answer);
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const next = chunks.next();
       assembler.add(next.value);
       isLast = next.done === true;
