@@ -49,7 +49,7 @@ process.exitCode = done.status ?? 1;
 // The generator records the absolute path of each protobuf file. Make it relative to the repository.
 for (const entry of readdirSync(outDir, { recursive: true, withFileTypes: true })) {
   if (!entry.isFile()) continue;
-  const path = join(entry.parentPath ?? entry.path, entry.name);
+  const path = join(entry.parentPath, entry.name);
   writeFileSync(path, readFileSync(path, 'utf8').replaceAll(root, ''));
 }
 

@@ -1,5 +1,6 @@
 /** Helpers shared by the command declarations. */
 import type { Command, CommandOptions } from 'commander';
+import { withoutArguments } from '../usage-errors.ts';
 import { abbreviated } from '../../src/model/text/printed-text.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
 import { withHint } from './help.ts';
@@ -15,7 +16,9 @@ export function verb(parent: Command, name: string, description: string, options
 }
 
 export function addUsageHints(command: Command): Command {
-  return command.configureOutput({ outputError: (message, write) => write(abbreviated(withHint(message, command))) });
+  return command.configureOutput({
+    outputError: (message, write) => write(abbreviated(withHint(withoutArguments(message), command))),
+  });
 }
 
 export function withPermission(command: Command, description: string): Command {

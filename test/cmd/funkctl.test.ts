@@ -378,7 +378,7 @@ describe('funkctl: exit codes', () => {
     assert.match((await run(['--version'])).out, /^\d+\.\d+\.\d+\n$/);
     const traced = await new Promise<string>((resolve) => {
       const code = `process.argv = [process.argv[0], ${JSON.stringify(PROGRAM)}, '--help'];
-        process.on('exit', () => console.error(Object.keys(require.cache).join()));
+        require('node:module').registerHooks({ load: (url, context, next) => (console.error(url), next(url, context)) });
         import(${JSON.stringify(PROGRAM)});`;
       const child = spawn(process.execPath, ['-e', code]);
       let err = '';
@@ -389,6 +389,18 @@ describe('funkctl: exit codes', () => {
     });
     assert.match(traced, /commander/);
     assert.doesNotMatch(traced, /grpc-js|protobufjs|multicast-dns/);
+  });
+
+  it('2: too many arguments, which are not printed because they may be secrets', async () => {
+    for (const args of [
+      ['keys', 'install', 'old-secret', 'new\nsecret'],
+      ['status', '--user', 'root:my', 'secret'],
+    ]) {
+      const { code, err } = await run(args);
+      assert.equal(code, 2);
+      assert.match(err, /^error: too many arguments .* but got \d\.\n\(See "funkctl /);
+      assert.doesNotMatch(err, /secret/);
+    }
   });
 });
 

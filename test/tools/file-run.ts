@@ -104,7 +104,7 @@ async function* runProcess(paths: readonly string[], timeoutMs: number): AsyncGe
   process.off('exit', onExit);
 }
 
-/** Writes a program that runs the files. Returns its path. */
+/** Writes a program that runs the files in turn, which `run()` treats as one test file. Returns its path. */
 function writeSharedProgram(paths: readonly string[]): string {
   const program = join(tempDir('shared'), 'shared-process.mjs');
   const url = JSON.stringify(new URL('shared-process.js', import.meta.url));

@@ -36,6 +36,7 @@ import { onlyVoterDirectory, DATA_DIRECTORY_HINT } from './default-directories.t
 import { listLocalClusters, resetLocalCluster } from './local-clusters.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 import { printJson, printLine, printNotice, printProblem } from '../../terminal.ts';
+import { withoutArguments } from '../../usage-errors.ts';
 
 const EXIT_DAMAGED = 65;
 /** The maximum number of bytes to print from an entry's data. */
@@ -81,7 +82,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
   let code: number = EXIT_DONE;
   const program = new Command('funknode')
     .configureHelp({ helpWidth: 100 })
-    .configureOutput({ outputError: (message, write) => write(abbreviated(message)) })
+    .configureOutput({ outputError: (message, write) => write(abbreviated(withoutArguments(message))) })
     .exitOverride();
   const act = <T, F = string>(work: (directory: F, options: T) => number | Promise<number>) => {
     return async (directory: F, options: T): Promise<void> => {

@@ -5,15 +5,12 @@
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import protobuf from 'protobufjs/light.js';
 import { DEFINITIONS } from '../../gen/definitions.ts';
-import { encodeColumnsDirectly } from './number-columns.ts';
 import { checkItemCount } from './item-count.ts';
 
 /** The generated types assume these options. See `scripts/generate-types.mjs`. */
 const CONVERSION_OPTIONS: protobuf.IConversionOptions = { longs: Number, enums: String, defaults: true, oneofs: true };
 
 const root: protobuf.Root = protobuf.Root.fromJSON(DEFINITIONS as protobuf.INamespace);
-encodeColumnsDirectly(root.lookupType('funk.v1.ShardMap'), ['ownerOf', 'epochs']);
-encodeColumnsDirectly(root.lookupType('funk.v1.ShardStandbys'), ['ownerOf']);
 
 /** Returns the definition of a service. `name` includes the package, as in `funk.v1.Node`. */
 export function serviceDefinition<Definition extends ServiceDefinition>(name: string): Definition {
@@ -54,8 +51,8 @@ function codecOf(type: protobuf.Type): {
 }
 
 /**
- * Returns a reader that replaces invalid UTF-8. protobufjs writes a lone surrogate as such, and would then refuse the
- * whole message, so one bad name could make a list unreadable.
+ * Returns a reader that replaces invalid UTF-8. protobufjs encodes a lone surrogate as invalid UTF-8, and by default
+ * refuses a message that contains it, so one bad name could make a list unreadable.
  */
 function lenientReader(bytes: Uint8Array): protobuf.Reader {
   const reader = protobuf.Reader.create(bytes);

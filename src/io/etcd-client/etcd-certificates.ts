@@ -132,7 +132,8 @@ async function systemCas(env: Readonly<NodeJS.ProcessEnv> = process.env): Promis
   const named = env['SSL_CERT_FILE'];
   const bundle = named === undefined ? readFirstAvailable(BUNDLES) : readPem(named, { isReload: false });
   const extra = env['NODE_EXTRA_CA_CERTS'];
-  const system = bundle === undefined ? tls.getCACertificates('system') : [bundle];
+  // This function reads the macOS and Windows stores. Deno 2.7 does not have it.
+  const system = bundle === undefined ? (tls.getCACertificates?.('system') ?? []) : [bundle];
   const added = extra === undefined ? [] : [readFirstAvailable([extra])];
   const all = [...system, ...tls.rootCertificates, ...added];
   return Buffer.from(all.filter((one) => one !== undefined).join('\n'));

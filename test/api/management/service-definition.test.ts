@@ -1,41 +1,58 @@
-/** Tests what the management messages need from protobufjs, whose decoder changes between its major versions. */
+/**
+ * Tests that our service definitions use the same wire format as those from `@grpc/proto-loader`, which other clients
+ * use.
+ */
 import assert from 'node:assert/strict';
-import { it } from 'node:test';
-import * as fc from 'fast-check';
-import { TooLargeError } from '../../../src/api/kv/kv-errors.ts';
-import { serviceDefinition } from '../../../src/api/management/service-definition.ts';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import type { ServiceDefinition } from '@grpc/grpc-js';
+import { loadSync } from '@grpc/proto-loader';
+import { loadProtos, NODE_SERVICE } from '../../../src/api/management/protos.ts';
+import { ROOT } from '../../tools/source-tree.ts';
 
-const query = serviceDefinition('funk.v1.Node')['Query'] ?? assert.fail();
-/** The field `nodes` of a query, with an empty name. */
-const EMPTY_NODE = query.requestSerialize({ nodes: [''] });
-const nodes = (count: number): Buffer => Buffer.alloc(count * EMPTY_NODE.length, EMPTY_NODE);
-
-it('a string with a lone surrogate does not make its message unreadable', () => {
-  for (const rest of ['b', 'b'.repeat(1_000)]) {
-    const { name } = query.requestDeserialize(query.requestSerialize({ name: `a\ud800${rest}` })) as { name: string };
-    assert.match(name, new RegExp(`^a\ufffd+${rest}$`));
-  }
+const FILES = ['clusterfunk/management.proto', 'clusterfunk/cluster.proto', 'funk/v1/node.proto', 'funk/v1/kv.proto'];
+const loaded = loadSync([...FILES, 'funk/v1/security.proto', 'funk/v1/operations.proto', 'funk/v1/ownership.proto'], {
+  includeDirs: [join(ROOT, 'proto')],
+  longs: Number,
+  enums: String,
+  defaults: true,
+  oneofs: true,
 });
+const NOTHING = Buffer.alloc(0);
 
-it('the item limit holds at its edge, whichever wire types the fields before a list have', async () => {
-  const bytes = (length: number) => fc.array(fc.nat(255), { minLength: length, maxLength: length });
-  const field = fc
-    .tuple(
-      // A string, bytes, a boolean, a number and an unknown field.
-      fc.constantFrom(1, 2, 5, 6, 15),
-      fc.oneof(
-        fc.nat(127).map((value) => [0, value]),
-        bytes(8).map((value) => [1, ...value]),
-        bytes(4).map((value) => [5, ...value]),
-      ),
-    )
-    .map(([id, [wireType = 0, ...value]]) => Buffer.from([id * 8 + wireType, ...value]));
-  await fc.assert(
-    fc.property(fc.array(field, { maxLength: 5 }), (fields) => {
-      const read = (count: number): unknown => query.requestDeserialize(Buffer.concat([...fields, nodes(count)]));
-      assert.equal((read(10_000) as { nodes: string[] }).nodes.length, 10_000);
-      assert.throws(() => read(10_001), TooLargeError);
-    }),
-    { numRuns: 30 },
-  );
+describe('service definitions', () => {
+  it('match the contracts in paths, streaming modes and empty messages', () => {
+    for (const service of Object.values(loadProtos()) as readonly ServiceDefinition[]) {
+      const name = Object.values(service)[0]?.path.split('/')[1] as string;
+      const theirs = loaded[name] as ServiceDefinition;
+      assert.deepEqual(Object.keys(service).sort(), Object.keys(theirs).sort());
+      for (const [method, ours] of Object.entries(service)) {
+        const other = theirs[method];
+        assert.ok(other);
+        assert.deepEqual(
+          [ours.path, ours.requestStream, ours.responseStream],
+          [other.path, other.requestStream, other.responseStream],
+        );
+        assert.deepEqual(ours.requestDeserialize(NOTHING), other.requestDeserialize(NOTHING), method);
+        assert.deepEqual(ours.responseDeserialize(NOTHING), other.responseDeserialize(NOTHING), method);
+      }
+    }
+  });
+
+  it('encode repeated numbers, bytes, enums and large numbers in the same way as proto-loader', () => {
+    const map = {
+      map: {
+        version: 2 ** 40,
+        ownerOf: [0, 1, 1, 70_000],
+        epochs: [1, 2 ** 35],
+        owners: [{ nodeId: 'a', shardCount: 3 }],
+      },
+    };
+    const ours = loadProtos().node.GetShardMap;
+    const theirs = (loaded[NODE_SERVICE] as ServiceDefinition)['GetShardMap'];
+    const bytes = ours.responseSerialize(map as never);
+    assert.deepEqual(bytes, theirs?.responseSerialize(map));
+    assert.deepEqual(ours.responseDeserialize(bytes), theirs?.responseDeserialize(bytes));
+    assert.ok(bytes.length > 20);
+  });
 });
