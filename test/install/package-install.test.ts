@@ -165,7 +165,8 @@ describe('installing the package', () => {
 
 /** Copies the build scripts, but stubs out the console and the bundles, which need the whole project. */
 function copyBuild(checkout: string): void {
-  for (const path of ['scripts/build.mjs', 'scripts/tsconfig.package.json', 'package.json', 'tsconfig.json'])
+  const scripts = ['build.mjs', 'tsconfig.package.json', 'test-globals.d.ts'].map((name) => `scripts/${name}`);
+  for (const path of [...scripts, 'package.json', 'tsconfig.json'])
     cpSync(join(ROOT, path), join(checkout, path));
   writeFiles(checkout, {
     'THIRD-PARTY-NOTICES': '',

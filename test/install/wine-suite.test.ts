@@ -4,11 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { budget } from '../budget.ts';
-import { skipWithout } from '../peers/peer.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { npmOnline } from '../tools/network-isolation.ts';
 import { ROOT } from '../tools/source-tree.ts';
@@ -16,21 +14,8 @@ import { skipWithoutWine, Wine } from './wine.ts';
 
 const TIMEOUT_MS = 120 * 60_000;
 const PRELOAD = '--import=./dist/test/install/programs/wine-preload.js';
-const LINKER = 'x86_64-w64-mingw32-ld';
 
-/**
- * TypeScript and esbuild are Go programs, which need `ProcessPrng`. Wine 8 lacks that function, but has an older one
- * with the same parameters.
- */
-function addProcessPrng(wine: Wine): void {
-  const definition = join(wine.driveC, 'bcryptprimitives.def');
-  writeFileSync(definition, 'LIBRARY bcryptprimitives.dll\nEXPORTS\nProcessPrng = advapi32.SystemFunction036\n');
-  const library = join(wine.driveC, 'windows/system32/bcryptprimitives.dll');
-  execFileSync(LINKER, ['--shared', '--entry=0', '-o', library, definition]);
-}
-
-const skip =
-  budget<string | false>({ full: 'runs in the long soak', long: false }) || skipWithoutWine() || skipWithout(LINKER);
+const skip = budget<string | false>({ full: 'runs in the long soak', long: false }) || skipWithoutWine();
 
 it('the build and `npm test` pass under Wine', { skip }, async (t) => {
   const directory = tempDir('wine');
@@ -39,7 +24,6 @@ it('the build and `npm test` pass under Wine', { skip }, async (t) => {
     await wine?.close();
   });
   wine = await Wine.create(directory);
-  addProcessPrng(wine);
   // Wine has no network, so the Windows packages are installed from outside.
   const checkout = join(directory, 'checkout');
   execFileSync('git', ['clone', '--quiet', ROOT, checkout]);

@@ -1,6 +1,6 @@
 /**
  * Runs Node.js for Windows under Wine, in a separate Wine prefix and in a network namespace that has only a loopback
- * interface.
+ * interface. It needs Wine 10, which `.ci/soak` installs.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
