@@ -3,8 +3,9 @@
  * application's thread (the reader). On each call, the reader compares the lease's expiry with both the monotonic and
  * the wall clock (docs/internals/ownership.md 1), so the lease expires on time even if either thread has stalled.
  *
- * A sequence lock guards the memory. The sequence number is odd during a write. A read is consistent if the number is
- * even and does not change during the read.
+ * The memory holds two copies of the state, and the parity of a sequence number selects the one to read. The writer
+ * updates the other one, switches, and then updates the first. A read is consistent if the number does not change during
+ * it. With one copy, a reader would have to wait or deny its shards whenever the writer was descheduled in mid-update.
  */
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { KeyLayout } from '../../model/shards/shard-hash.ts';
@@ -17,16 +18,18 @@ const SHARDS_MAX = 65_535;
 const SEQUENCE = 0;
 /** A flag that is set to 1 when the application calls `owns`, and is cleared at the end of that event loop turn. */
 const OWNS_CALLED = 1;
-const UNTIL = 2;
-const AHEAD = 4;
-/** The number of shards, negated for `murmur3`, or 0 without a map. One word can be read without the lock. */
-const LAYOUT = 6;
-const EPOCHS = 7;
-/**
- * The maximum number of 1 ms waits for a writer that was suspended in the middle of a write. After that, `owns` returns
- * undefined, which is always safe.
- */
-const TRIES_MAX = 20;
+const FIRST_COPY = 2;
+/** These offsets are relative to the start of a copy. */
+const UNTIL = 0;
+const AHEAD = 2;
+/** The number of shards, negated for `murmur3`, or 0 without a map. */
+const LAYOUT = 4;
+const EPOCHS = 5;
+const COPY_WORDS = EPOCHS + 2 * SHARDS_MAX;
+
+function copyAt(sequence: number): number {
+  return FIRST_COPY + (sequence & 1) * COPY_WORDS;
+}
 
 /** The part of a `NodeLoop` that is published to the reader. */
 export interface OwnershipSource {
@@ -42,7 +45,7 @@ export interface OwnershipSource {
 }
 
 export function ownershipMemory(): SharedArrayBuffer {
-  return new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT * (EPOCHS + 2 * SHARDS_MAX));
+  return new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT * (FIRST_COPY + 2 * COPY_WORDS));
 }
 
 export class OwnershipWriter {
@@ -55,6 +58,7 @@ export class OwnershipWriter {
   readonly #epochs: Float64Array = new Float64Array(SHARDS_MAX);
   #edition: ServingEdition | undefined;
   #shardCount = 0;
+  #layout = 0;
   #until = 0;
   #ahead = 0;
 
@@ -71,14 +75,21 @@ export class OwnershipWriter {
     const until = isStopped ? Number.NEGATIVE_INFINITY : cluster.mayServeUntil;
     const map = cluster.shownMap;
     const layout = (map?.shardCount ?? 0) * (map?.shardHash === 'murmur3' ? -1 : 1);
-    const isSameMap = edition === this.#edition && layout === Atomics.load(this.#words, LAYOUT);
+    const isSameMap = edition === this.#edition && layout === this.#layout;
     if (isSameMap && until === this.#until && watch.ahead === this.#ahead) return;
+    const changed = edition === this.#edition ? [] : this.#updateEpochs(edition, cluster);
+    const write = (copy: number): void => {
+      Atomics.store(this.#words, copy + LAYOUT, layout);
+      for (const shard of changed)
+        this.#number.write(this.#words, copy + EPOCHS + 2 * shard, this.#epochs[shard] as number);
+      this.#number.write(this.#words, copy + UNTIL, until);
+      this.#number.write(this.#words, copy + AHEAD, watch.ahead);
+    };
+    const sequence = Atomics.load(this.#words, SEQUENCE);
+    write(copyAt(sequence + 1));
     Atomics.add(this.#words, SEQUENCE, 1);
-    Atomics.store(this.#words, LAYOUT, layout);
-    if (edition !== this.#edition) this.#writeEpochs(edition, cluster);
-    this.#number.write(this.#words, UNTIL, until);
-    this.#number.write(this.#words, AHEAD, watch.ahead);
-    Atomics.add(this.#words, SEQUENCE, 1);
+    write(copyAt(sequence));
+    this.#layout = layout;
     this.#until = until;
     this.#ahead = watch.ahead;
   }
@@ -91,7 +102,9 @@ export class OwnershipWriter {
     return Atomics.load(this.#words, OWNS_CALLED) === 1;
   }
 
-  #writeEpochs(edition: ServingEdition | undefined, cluster: OwnershipSource['cluster']): void {
+  /** Returns the shards whose epoch has changed. */
+  #updateEpochs(edition: ServingEdition | undefined, cluster: OwnershipSource['cluster']): number[] {
+    const changed: number[] = [];
     const shardCount = edition?.shardCount ?? 0;
     const assigned = cluster.activeMap?.epochs;
     for (let shard = 0; shard < Math.max(shardCount, this.#shardCount); shard++) {
@@ -100,10 +113,11 @@ export class OwnershipWriter {
       const epoch = shard < shardCount ? (cluster.serving(shard as ShardId) ?? unserved) : 0;
       if (this.#epochs[shard] === epoch) continue;
       this.#epochs[shard] = epoch;
-      this.#number.write(this.#words, EPOCHS + 2 * shard, epoch);
+      changed.push(shard);
     }
     this.#edition = edition;
     this.#shardCount = shardCount;
+    return changed;
   }
 }
 
@@ -128,7 +142,13 @@ export class OwnershipReader {
   }
 
   get keyLayout(): KeyLayout | undefined {
-    const layout = Atomics.load(this.#words, LAYOUT);
+    // Every key lookup reads this, and `#read` would take twice as long.
+    let sequence: number;
+    let layout: number;
+    do {
+      sequence = Atomics.load(this.#words, SEQUENCE);
+      layout = Atomics.load(this.#words, copyAt(sequence) + LAYOUT);
+    } while (Atomics.load(this.#words, SEQUENCE) !== sequence);
     return layout === 0 ? undefined : { shardCount: Math.abs(layout), shardHash: layout < 0 ? 'murmur3' : 'crc64' };
   }
 
@@ -147,37 +167,31 @@ export class OwnershipReader {
   #readEpoch(shard: ShardId): number {
     if (!Number.isInteger(shard) || shard < 0 || shard >= SHARDS_MAX) return 0;
     if (!this.#isCallFlagSet) this.#setCallFlag();
-    for (let tries = 0; tries < TRIES_MAX; tries++) {
-      const sequence = Atomics.load(this.#words, SEQUENCE);
-      if (sequence % 2 !== 0) {
-        Atomics.wait(this.#words, SEQUENCE, sequence, 1);
-        continue;
-      }
-      const epoch = this.#number.read(this.#words, EPOCHS + 2 * shard);
-      const until = this.#number.read(this.#words, UNTIL);
-      const ahead = this.#number.read(this.#words, AHEAD);
-      const shardCount = Math.abs(Atomics.load(this.#words, LAYOUT));
-      if (Atomics.load(this.#words, SEQUENCE) !== sequence) continue;
-      if (epoch === 0 || (this.knownShardCount !== 0 && shardCount !== this.knownShardCount)) return 0;
-      // Read the clocks last, so that the time spent reading the memory is included.
-      if (this.#clock.monotonic() + jumpBeyond(this.#clock, ahead) < until) return epoch;
-      break;
-    }
+    const { epoch, until, ahead, layout } = this.#read(shard);
+    if (epoch === 0 || (this.knownShardCount !== 0 && Math.abs(layout) !== this.knownShardCount)) return 0;
+    // Read the clocks last, so that the time spent reading the memory is included.
+    if (this.#clock.monotonic() + jumpBeyond(this.#clock, ahead) < until) return epoch;
     this.#onLapse();
     return 0;
   }
 
   /** Returns the time until the lease expires, which is not positive if there is no lease. */
   leaseLeftMs(): number {
-    for (let tries = 0; tries < TRIES_MAX; tries++) {
+    const { until, ahead } = this.#read(0);
+    return until - this.#clock.monotonic() - jumpBeyond(this.#clock, ahead);
+  }
+
+  /** Never waits for the writer. It reads again only if the writer has published an update in the meantime. */
+  #read(shard: number): Readonly<Record<'epoch' | 'until' | 'ahead' | 'layout', number>> {
+    for (;;) {
       const sequence = Atomics.load(this.#words, SEQUENCE);
-      const until = this.#number.read(this.#words, UNTIL);
-      const ahead = this.#number.read(this.#words, AHEAD);
-      if (sequence % 2 !== 0) Atomics.wait(this.#words, SEQUENCE, sequence, 1);
-      else if (Atomics.load(this.#words, SEQUENCE) === sequence)
-        return until - this.#clock.monotonic() - jumpBeyond(this.#clock, ahead);
+      const copy = copyAt(sequence);
+      const epoch = this.#number.read(this.#words, copy + EPOCHS + 2 * shard);
+      const until = this.#number.read(this.#words, copy + UNTIL);
+      const ahead = this.#number.read(this.#words, copy + AHEAD);
+      const layout = Atomics.load(this.#words, copy + LAYOUT);
+      if (Atomics.load(this.#words, SEQUENCE) === sequence) return { epoch, until, ahead, layout };
     }
-    return 0;
   }
 
   /** Makes every future release wait for the application's thread, so that its signals are aborted first. */

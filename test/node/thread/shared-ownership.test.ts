@@ -117,6 +117,24 @@ describe('ownership as seen from another thread', () => {
     assert.equal(reader.owns(8 as ShardId), undefined);
   });
 
+  it('is the previous or the next one wherever the node’s thread is suspended during an update', (t) => {
+    const { reader, publish } = rig();
+    publish();
+    const states = new Set<string>();
+    const look = (): unknown =>
+      states.add([reader.owns(6 as ShardId)?.epoch, reader.owns(SHARD)?.epoch, reader.leaseLeftMs()].join());
+    // The reader's first call stores a flag, so it must not be made from the mock.
+    look();
+    const { store } = Atomics;
+    t.mock.method(Atomics, 'store', (words: Int32Array, at: number, value: number) => {
+      look();
+      return store(words, at, value);
+    });
+    publish({ epochs: [5, 5, 5, 5, 5, 5, 5, 0, 9, 5], until: 2_800 });
+    look();
+    assert.deepEqual([...states], ['5,5,900', '5,,1800']);
+  });
+
   it('is absent for an invalid shard', () => {
     const { reader, publish } = rig();
     publish();
