@@ -391,7 +391,7 @@ describe('funkctl: exit codes', () => {
     assert.doesNotMatch(traced, /grpc-js|protobufjs|multicast-dns/);
   });
 
-  it('2: too many arguments, which are not printed because they may be secrets', async () => {
+  it('2: extra arguments and the value of an unknown option, which are not printed', async () => {
     for (const args of [
       ['keys', 'install', 'old-secret', 'new\nsecret'],
       ['status', '--user', 'root:my', 'secret'],
@@ -401,6 +401,7 @@ describe('funkctl: exit codes', () => {
       assert.match(err, /^error: too many arguments .* but got \d\.\n\(See "funkctl /);
       assert.doesNotMatch(err, /secret/);
     }
+    assert.match((await run(['status', "--usr=root:it's"])).err, /^error: unknown option '--usr'\n/);
   });
 });
 

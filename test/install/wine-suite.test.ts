@@ -1,6 +1,6 @@
 /**
  * Builds the last commit and runs all of `npm test` with Node.js for Windows under Wine. This is too slow for CI, so
- * run it with `npm run test:long -- wine-suite`.
+ * run it with `.ci/soak --long wine-suite`.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
