@@ -219,8 +219,8 @@ describe('an application beside the program', () => {
       [status.INVALID_ARGUMENT, /had not asked/u, ({ stream }, groups) => stream.write({ released: { groups } })],
       [status.INVALID_ARGUMENT, /load/u, ({ stream }) => stream.write({ load: { loads: { 1: Number.NaN } } })],
       [
-        status.RESOURCE_EXHAUSTED,
-        /messages in a second/u,
+        status.INVALID_ARGUMENT,
+        /at most 262144 items/u,
         ({ stream }) => stream.write({ released: { groups: [{ shards: Array.from({ length: 600_000 }, () => 0) }] } }),
       ],
       [
