@@ -13,7 +13,7 @@ import { boot, node } from './rig.ts';
 const SEEDS = budget({ quick: 15, full: 400, long: 2_000 });
 /** Seeds that have failed. */
 const PAST_SEEDS: readonly number[] = [
-  142, 181, 195, 258, 479, 735, 780, 926, 941, 1398, 2_136_487_089, 2_136_487_166, 2_136_487_330,
+  142, 181, 195, 258, 479, 735, 780, 926, 941, 1398, 1_578_181_551, 2_136_487_089, 2_136_487_166, 2_136_487_330,
 ];
 
 const counts = (cluster: Cluster): number[] => cluster.names.map((name) => cluster.countOf(name)).sort((a, b) => b - a);

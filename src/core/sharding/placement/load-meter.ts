@@ -17,6 +17,8 @@ export const SAMPLE_MS = 1_000;
 const WARM_UP_MS = LOAD_SPAN_MS + SAMPLE_MS;
 /** For this long after shards have moved, the reports count some of them twice and others not at all. */
 const MOVED_MS = 2 * LOAD_SPAN_MS;
+/** A report holds for this many of its spans, in case the next one is late or lost. */
+const HELD_SPANS = 3;
 /** The maximum number of entries in the latest reports of all senders. Further reports are dropped. */
 const ENTRIES_MAX = 1_000_000;
 /** Noise is estimated from how the owners' shares differ between successive blocks of this many samples. */
@@ -63,6 +65,7 @@ export class LoadMeter {
   #blocks: Blocks | undefined;
   #noiseCount = 0;
   #resumeAt: MonotonicMs;
+  #movedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   constructor(shardCount: number, now: MonotonicMs) {
     this.#resumeAt = now + WARM_UP_MS;
@@ -132,6 +135,7 @@ export class LoadMeter {
 
   #onMap(map: ShardMap, now: MonotonicMs): Blocks {
     if (this.#blocks !== undefined) {
+      this.#movedAt = now;
       this.#resumeAt = now + MOVED_MS;
       const remaining = new Set(map.owners.map(({ node }) => node));
       for (const { node } of this.#blocks.map.owners) if (!remaining.has(node)) this.#forget(node);
@@ -159,8 +163,12 @@ export class LoadMeter {
   #currentSenders(now: MonotonicMs): Sender[] {
     const current: Sender[] = [];
     for (const [node, sender] of this.#senders) {
-      if (now - sender.at <= 3 * sender.report.spanMs) current.push(sender);
-      else if (now - sender.at > 3 * LOAD_SPAN_MS_MAX) this.#forget(node);
+      const { spanMs } = sender.report;
+      // A node that has lost all of its busy shards sends no further report. If its last one were held, those shards
+      // would count twice, and the nodes that get them next would seem to fall short, as if they were saturated.
+      const spans = sender.at - spanMs < this.#movedAt ? 1 : HELD_SPANS;
+      if (now - sender.at <= spans * spanMs) current.push(sender);
+      else if (now - sender.at > HELD_SPANS * LOAD_SPAN_MS_MAX) this.#forget(node);
     }
     return current;
   }

@@ -130,6 +130,17 @@ describe('placement by load', () => {
     assert.equal(cluster.loadOf('c'), 0, 'the idle shard counts as a thousand average ones');
   });
 
+  it('PL-10: counts a shard once after its former owner has become idle and stopped reporting', () => {
+    for (let phase = 0; phase < 5; phase++) {
+      const cluster = byLoad(3, 3);
+      cluster.rates = [1_000, 1_000, 1_000];
+      cluster.run(60 + phase).configure({ pin: [{ from: 0, to: 2, node: node('a') }] });
+      assert.equal(cluster.run(11).owners(), 'aaa');
+      const total = cluster.rig.machine.load()?.nodes.reduce((sum, { load }) => sum + load, 0) ?? 0;
+      assert(Math.abs(total - 3_000) < 100, `${total} in phase ${phase}`);
+    }
+  });
+
   it('PL-10: measures the new shards after a resize, and returns to equal numbers when it is switched off', () => {
     const cluster = balanced().configure({ resize: { kind: 'begin', to: 200 }, replicas: 1 });
     assert(cluster.run(30).excess < 0.1);
