@@ -90,7 +90,7 @@ export class LoadMeter {
   /** Adds a sample. The first `memory` samples, or two reports, count equally. Older ones then fade exponentially. */
   sample(now: MonotonicMs, map: ShardMap, memory: number): void {
     const blocks = this.#blocks?.map === map ? this.#blocks : this.#onMap(map, now);
-    const current = this.#currentSenders(now);
+    const current = this.#currentSenders(now, map);
     const total = current.reduce((sum, { rate }) => sum + rate, 0);
     this.total = total;
     if (total === 0) this.#resumeAt = Math.max(this.#resumeAt, now + WARM_UP_MS);
@@ -160,13 +160,14 @@ export class LoadMeter {
   }
 
   /** Returns the senders whose next report is not overdue, and forgets those that have stopped reporting. */
-  #currentSenders(now: MonotonicMs): Sender[] {
+  #currentSenders(now: MonotonicMs, { owners, ownerOf }: ShardMap): Sender[] {
     const current: Sender[] = [];
     for (const [node, sender] of this.#senders) {
-      const { spanMs } = sender.report;
+      const { spanMs, shards } = sender.report;
+      const isOwn = (shard: number): boolean => owners[ownerOf[shard] as number]?.node === node;
       // A node that has lost all of its busy shards sends no further report. If its last one were held, those shards
       // would count twice, and the nodes that get them next would seem to fall short, as if they were saturated.
-      const spans = sender.at - spanMs < this.#movedAt ? 1 : HELD_SPANS;
+      const spans = sender.at - spanMs < this.#movedAt && !shards.some(isOwn) ? 1 : HELD_SPANS;
       if (now - sender.at <= spans * spanMs) current.push(sender);
       else if (now - sender.at > HELD_SPANS * LOAD_SPAN_MS_MAX) this.#forget(node);
     }

@@ -130,16 +130,25 @@ describe('placement by load', () => {
     assert.equal(cluster.loadOf('c'), 0, 'the idle shard counts as a thousand average ones');
   });
 
-  it('PL-10: counts a shard once after its former owner has become idle and stopped reporting', () => {
-    for (let phase = 0; phase < 5; phase++) {
-      const cluster = byLoad(3, 3);
-      cluster.rates = [1_000, 1_000, 1_000];
-      cluster.run(60 + phase).configure({ pin: [{ from: 0, to: 2, node: node('a') }] });
-      assert.equal(cluster.run(11).owners(), 'aaa');
-      const total = cluster.rig.machine.load()?.nodes.reduce((sum, { load }) => sum + load, 0) ?? 0;
-      assert(Math.abs(total - 3_000) < 100, `${total} in phase ${phase}`);
-    }
-  });
+  for (const [title, to, isLost] of [
+    ['its former owner has become idle and stopped reporting', 2, false],
+    ['the report of a node that keeps it is lost', 1, true],
+  ] as const)
+    it(`PL-10: counts a shard once after a move, also if ${title}`, (t) => {
+      for (let phase = 0; phase < 5; phase++) {
+        const cluster = byLoad(3, 3).configure({ avoid: [{ from: 2, to: 2, node: node('b') }] });
+        cluster.rates = [1_000, 1_000, 1_000];
+        cluster.run(60 + phase).configure({ pin: [{ from: 0, to, node: node('a') }] });
+        assert.equal(cluster.run(4).owners(), isLost ? 'aac' : 'aaa');
+        const send = cluster.send.bind(cluster);
+        t.mock.method(cluster, 'send', (name: string, loads: Map<number, number>) => {
+          if (!isLost || name !== 'c') send(name, loads);
+        });
+        const nodes = cluster.run(7).rig.machine.load()?.nodes ?? [];
+        const total = nodes.reduce((sum, { load }) => sum + load, 0);
+        assert(Math.abs(total - 3_000) < 100, `${total} in phase ${phase}`);
+      }
+    });
 
   it('PL-10: measures the new shards after a resize, and returns to equal numbers when it is switched off', () => {
     const cluster = balanced().configure({ resize: { kind: 'begin', to: 200 }, replicas: 1 });
