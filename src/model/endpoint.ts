@@ -24,7 +24,8 @@ export function formatEndpoint(endpoint: Endpoint): string {
  * without brackets. Returns undefined for anything else.
  */
 export function parseEndpoint(text: string, defaultPort?: number): Endpoint | undefined {
-  if (typeof text !== 'string') return undefined;
+  // Node.js throws at a null byte in a host, instead of reporting a failed lookup.
+  if (typeof text !== 'string' || text.includes('\0')) return undefined;
   if (defaultPort !== undefined && isIPv6(text)) return { host: text, port: defaultPort };
   const bracketed = /^\[([0-9A-Fa-f:.%]+)\](?::(\d{1,5}))?$/.exec(text);
   const plain = bracketed ?? /^([^:\s/[\]]+)(?::(\d{1,5}))?$/.exec(text);

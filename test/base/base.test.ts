@@ -72,9 +72,9 @@ describe('base utilities', () => {
     assert.deepEqual(parseEndpoint('seed.example', 7946), { host: 'seed.example', port: 7946 });
     for (const host of ['fd00:99::1', '::1', 'fe80::1%eth0', '1:2:3:4:5:6:7:8', '::ffff:10.0.0.1'])
       assert.deepEqual(parseEndpoint(host, 7946), { host, port: 7946 });
-    for (const bad of ['1:2:3', 'fd00::1::2', '1:2:3:4:5:6:7:8:9', 'fd00:12345::1', '10.0.0.1:x'])
+    for (const bad of ['1:2:3', 'fd00::1::2', '1:2:3:4:5:6:7:8:9', 'fd00:12345::1', '10.0.0.1:x', 'fe80::1%a\0b'])
       assert.equal(parseEndpoint(bad, 7946), undefined, bad);
-    for (const bad of ['', ':80', 'a:b', 'a:70000', 'fe80::1:80', 'a b:1'])
+    for (const bad of ['', ':80', 'a:b', 'a:70000', 'fe80::1:80', 'a b:1', 'a\0b:1'])
       assert.equal(parseEndpoint(bad), undefined, bad);
     assert.equal(formatEndpoint({ host: 'fe80::1', port: 80 }), '[fe80::1]:80');
   });
