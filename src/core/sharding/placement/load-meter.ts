@@ -77,9 +77,8 @@ export class LoadMeter {
     const before = this.#senders.get(node);
     const entries = this.#entries + report.shards.length - (before?.report.shards.length ?? 0);
     if (report.shardCount !== this.shares.length || entries > ENTRIES_MAX) return;
-    const rate = (1_000 * report.loads.reduce((sum, load) => sum + load, 0)) / report.spanMs;
     this.#entries = entries;
-    this.#senders.set(node, { report, at: now, rate });
+    this.#senders.set(node, toSender(report, now));
   }
 
   /** Makes the next sample replace the average. */
@@ -160,17 +159,26 @@ export class LoadMeter {
   }
 
   /** Returns the senders whose next report is not overdue, and forgets those that have stopped reporting. */
-  #currentSenders(now: MonotonicMs, { owners, ownerOf }: ShardMap): Sender[] {
+  #currentSenders(now: MonotonicMs, map: ShardMap): Sender[] {
     const current: Sender[] = [];
     for (const [node, sender] of this.#senders) {
-      const { spanMs, shards } = sender.report;
-      const isOwn = (shard: number): boolean => owners[ownerOf[shard] as number]?.node === node;
-      // A node that has lost all of its busy shards sends no further report. If its last one were held, those shards
-      // would count twice, and the nodes that get them next would seem to fall short, as if they were saturated.
-      const spans = sender.at - spanMs < this.#movedAt && !shards.some(isOwn) ? 1 : HELD_SPANS;
-      if (now - sender.at <= spans * spanMs) current.push(sender);
+      const { spanMs } = sender.report;
+      // A node that has lost its busy shards may send no further report. If they stayed in its last one, they would
+      // count twice, and the nodes that get them next would seem to fall short, as if they were saturated.
+      const isOutdated = now - sender.at > spanMs && sender.at - spanMs < this.#movedAt;
+      if (now - sender.at <= HELD_SPANS * spanMs) current.push(isOutdated ? withOwnShards(sender, node, map) : sender);
       else if (now - sender.at > HELD_SPANS * LOAD_SPAN_MS_MAX) this.#forget(node);
     }
     return current;
   }
+}
+
+function toSender(report: LoadReport, at: MonotonicMs): Sender {
+  return { report, at, rate: (1_000 * report.loads.reduce((sum, load) => sum + load, 0)) / report.spanMs };
+}
+
+function withOwnShards({ report, at }: Sender, node: NodeId, { owners, ownerOf }: ShardMap): Sender {
+  const isOwn = (shard: number): boolean => owners[ownerOf[shard] as number]?.node === node;
+  const loads = report.loads.map((load, i) => (isOwn(report.shards[i] as number) ? load : 0));
+  return toSender({ ...report, loads }, at);
 }

@@ -150,6 +150,28 @@ describe('placement by load', () => {
       }
     });
 
+  for (const [title, moved, total] of [
+    [
+      'drops the shard that a silent node has lost, and keeps its other one',
+      [{ from: 2, to: 2, node: node('a') }],
+      410,
+    ],
+    ["holds a silent node's report of another node's shard if nothing has moved", [], 1_410],
+  ] as const)
+    it(`PL-10: ${title}`, () => {
+      const cluster = new Cluster(3, 6, { inherited: (shard) => (shard === 2 && moved.length === 0 ? 0 : shard % 3) });
+      cluster.configure({ balance: 'load' }).rates = [0, 0, 0, 0, 0, 0];
+      const report = (name: string, rates: Record<number, number>): void =>
+        cluster.send(name, new Map(Object.entries(rates).map(([shard, rate]) => [Number(shard), 5 * rate])));
+      cluster.configure({ pin: [{ from: 5, to: 5, node: node('c') }] }).run(10);
+      report('c', { 2: 1_000, 5: 10 });
+      if (moved.length > 0) cluster.configure({ pin: moved });
+      cluster.run(9);
+      report('a', { 0: 400 });
+      const nodes = cluster.run(4).rig.machine.load()?.nodes ?? [];
+      assert.equal(Math.round(nodes.reduce((sum, { load }) => sum + load, 0)), total);
+    });
+
   it('PL-10: measures the new shards after a resize, and returns to equal numbers when it is switched off', () => {
     const cluster = balanced().configure({ resize: { kind: 'begin', to: 200 }, replicas: 1 });
     assert(cluster.run(30).excess < 0.1);
