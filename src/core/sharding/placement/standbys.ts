@@ -53,8 +53,7 @@ export function* placeStandbys(request: StandbyRequest): Sliced<Uint16Array[]> {
 class StandbyPlacement {
   readonly columns: Uint16Array[];
   readonly #request: StandbyRequest;
-  /** The number of copies of each shard, including the owner's. */
-  readonly #copyCount: number;
+  readonly #openCount: number;
   /** For each segment of the avoid rules, the zones that may have standbys. */
   readonly #zonesIn: (ReadonlySet<number> | undefined)[] = [];
   readonly #zoneOf: Int32Array;
@@ -80,7 +79,7 @@ class StandbyPlacement {
     this.columns = Array.from({ length: replicas }, () => new Uint16Array(ownerOf.length).fill(NO_STANDBY));
     this.#zoneOf = Int32Array.from(targets, ({ zone }) => zones.get(zone) as number);
     this.#isOpen = targets.map(({ kind }) => kind === 'candidate');
-    this.#copyCount = Math.min(replicas + 1, this.#isOpen.filter(Boolean).length);
+    this.#openCount = this.#isOpen.filter(Boolean).length;
     this.#weights = Float64Array.from(targets, ({ weight }) => weight || 1);
     this.#loads = new Float64Array(targets.length);
     this.#nextLevels = this.#weights.map((weight) => 1 / weight);
@@ -234,8 +233,19 @@ class StandbyPlacement {
     const segment = this.#request.avoided.segmentOf(shard);
     const zones = this.#zonesIn[segment] ?? this.#listZones(segment);
     // An owner in any other zone leaves these zones to the standbys.
-    const copies = this.#copyCount - Number(!zones.has(this.#zoneOf[owner] as number));
+    const copies = this.#countStandbys(shard, owner) + Number(zones.has(this.#zoneOf[owner] as number));
     return Math.ceil(copies / Math.max(1, zones.size));
+  }
+
+  /** Returns the number of standbys that the shard can have, including the silent ones that it keeps. */
+  #countStandbys(shard: number, owner: number): number {
+    const { replicas, standbys, targets } = this.#request;
+    let count = this.#openCount - Number(this.#isOpen[owner]);
+    for (let rank = 0; rank < standbys.length && count < replicas; rank++) {
+      const target = (standbys[rank] as Uint16Array)[shard] as number;
+      if (target !== owner && targets[target]?.kind === 'frozen') count += 1;
+    }
+    return Math.min(replicas, count);
   }
 
   #listZones(segment: number): ReadonlySet<number> {

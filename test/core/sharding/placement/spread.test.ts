@@ -280,6 +280,45 @@ describe('sharding: standbys and zones', () => {
     assert.ok(promoted >= orphans * 0.9, `${promoted} of ${orphans} went to their standby`);
   });
 
+  it('PL-5: takes no standby from any shard while nodes are silent', async () => {
+    await fc.assert(
+      fc.property(zoned, fc.constantFrom([0], [0, 1]), ({ traits, present, shardCount, settings }, silent) => {
+        fc.pre(present.length > silent.length);
+        const before = plan({ shardCount, candidates: present, traits, settings });
+        const candidates = present.slice(silent.length);
+        const restricted = { frozen: new Set(silent) };
+        const after = plan({ shardCount, previous: before, candidates, traits, settings, restricted });
+        for (let shard = 0; shard < shardCount; shard++) {
+          const [had, has] = [copiesOf(before, shard), copiesOf(after, shard)];
+          assert.ok(has.length >= had.length, `${had} became ${has}`);
+        }
+      }),
+      { numRuns: 300 },
+    );
+  });
+
+  it('PL-5: keeps the standbys of an owner that is slow to leave', async () => {
+    await fc.assert(
+      fc.property(zoned, ({ traits, present, shardCount, settings }) => {
+        const before = plan({ shardCount, candidates: present, traits, settings });
+        const restricted = { leaving: new Set([0]), releasing: new Set([0]) };
+        const after = plan({
+          shardCount,
+          previous: before,
+          candidates: present.slice(1),
+          traits,
+          settings,
+          restricted,
+        });
+        for (let shard = 0; shard < shardCount; shard++) {
+          const had = copiesOf(before, shard);
+          if (before.ownerOf[shard] === 0) assert.deepEqual(copiesOf(after, shard).slice(0, had.length), had);
+        }
+      }),
+      { numRuns: 300 },
+    );
+  });
+
   it('does not move standbys if nothing changes', async () => {
     await fc.assert(
       fc.property(zoned, ({ traits, present, shardCount, settings }) => {
