@@ -132,6 +132,31 @@ for (const isAttached of [false, true])
         await site.settle();
       }));
 
+    for (const balance of ['count', 'load'] as const)
+      it(`PL-6: keeps to its plan by ${balance} for both sets of a resize while a slow owner stops`, () => {
+        let calls = 0;
+        const hookMs = (hook: string): number => (hook === 'release' ? 2_400 - ((calls++ * 700) % 2_100) : 0);
+        return run({ isAttached, hookMs }, async (site, hosts) => {
+          const nodeWeights = new Map([['n0' as NodeId, 3]]);
+          await site.leader.handle.configureShards({ balance, replicas: 2, nodeWeights });
+          await site.leader.handle.configureShards({ resize: { kind: 'begin', to: 60 } });
+          await site.settle();
+          const released = new Set<number>();
+          for (const { handle } of hosts)
+            handle.subscribe((event) => {
+              if (event.kind === 'shardsReleasing') for (const slot of event.shards) released.add(slot);
+            });
+          for (const host of hosts.slice(3)) {
+            const before = site.map.epochs;
+            released.clear();
+            await host.stop();
+            await site.settle();
+            const unmoved = [...released].filter((slot) => site.map.epochs[slot] === before[slot]);
+            assert.deepEqual(unmoved, [], 'shards were released, but did not move');
+          }
+        });
+      });
+
     it('O-41: needs at most two proposals for each slow owner that hands over state', () => {
       let calls = 0;
       const hookMs = (hook: string): number => (hook === 'release' ? 300 + ((calls++ * 7) % 200) : 0);

@@ -198,9 +198,9 @@ export class MapPlanner {
     if (this.#unfinished !== undefined && this.#unfinished.conditions !== numberedConditionsOf(request))
       this.#unfinished = undefined;
     const guided = this.balancer?.guide(request) ?? request;
-    const goal = guided.goal ?? this.#unfinished?.goal;
+    const unfinished = this.#unfinished?.goal;
     // If all nodes are excluded, the map is unchanged.
-    const plan = (yield* planInSlices({ ...guided, goal, restricted: { ...guided.restricted, held } })) ?? active;
+    const plan = (yield* planInSlices({ ...guided, unfinished, restricted: { ...guided.restricted, held } })) ?? active;
     if (plan === undefined || plan === active) return active;
     if (kept !== undefined && isSameTable(plan.taskTable, kept.taskTable) && !movesShards(kept, plan)) return kept;
     const { shardCount, nextShardCount } = request;

@@ -52,6 +52,8 @@ export interface PlanRequest {
   readonly load?: MeasuredLoad;
   /** The shards that it covers go to these owners if the rules allow it, and do not move for balance otherwise. */
   readonly goal?: Goal | undefined;
+  /** The goal of an unfinished plan (PL-6). It applies to each set of shards that `goal` does not cover. */
+  readonly unfinished?: Goal | undefined;
   /** If true, only shards whose owners are gone or leaving are moved. */
   readonly isPaused?: boolean;
   /** Whether nothing has changed since this leader found the map. If so, a slight imbalance stays (PL-4). */
@@ -272,7 +274,7 @@ function* spreadSection(section: Section, context: SpreadContext): Sliced<Spread
   const { request, previous, settings, targets } = context;
   const former = formerCopies({ sections: [{ ...section, base: 0 }], targets, previous });
   yield section.count * (1 + former.standbys.length);
-  const goal = request.goal && goalTargets(request.goal, section, targets);
+  const goal = goalTargets(request.goal, section, targets) ?? goalTargets(request.unfinished, section, targets);
   const isUpdating = context.isUpdating && section.baseBefore >= 0;
   // A pause or a rolling update forbids the moves that would follow, and a live owner can hand its shards over.
   const promotes = !(isUpdating || request.isPaused === true) || hasDeadOwner(context);
@@ -295,8 +297,12 @@ function hasDeadOwner({ request, previous }: SpreadContext): boolean {
 }
 
 /** Returns the target of each of the section's shards in the goal, if the goal covers them. */
-function goalTargets(goal: Goal, { base, count }: Section, targets: readonly Target[]): Uint16Array | undefined {
-  if (goal.ownerOf.length < base + count) return undefined;
+function goalTargets(
+  goal: Goal | undefined,
+  { base, count }: Section,
+  targets: readonly Target[],
+): Uint16Array | undefined {
+  if (goal === undefined || goal.ownerOf.length < base + count) return undefined;
   const indexOf = new Map(targets.map(({ pair }, i) => [pair.node, i]));
   const targetOf = goal.owners.map(({ node }) => indexOf.get(node) ?? NO_STANDBY);
   return goal.ownerOf.subarray(base, base + count).map((owner) => targetOf[owner] ?? NO_STANDBY);
