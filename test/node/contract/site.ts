@@ -15,6 +15,8 @@ const WORK_INTERVAL_MS = 130;
 const QUIET_MS = 1_400;
 /** A node reports a problem that has lasted this long. */
 const REPORTED_MS = 5_500;
+/** Far more simulated time than passes during a scrape. */
+const SCRAPE_MS = 2_000;
 const ANY = { warning: 1, critical: 1 };
 
 export class Site {
@@ -191,6 +193,8 @@ export function readyPage({ handle }: Host): ReturnType<typeof renderPage> {
 }
 
 async function gauge({ handle, clock }: Host, name: string): Promise<number> {
-  const { body } = await new NodeMetrics({ handle, version: '', wall: () => clock.wall() }).render('text');
+  const page = new NodeMetrics({ handle, version: '', wall: () => clock.wall() }).render('text');
+  // A scrape takes real time. Without a fixed wait, that would decide when the next simulated step starts.
+  const [{ body }] = await Promise.all([page, new Promise<void>((resolve) => clock.after(SCRAPE_MS, resolve))]);
   return Number(new RegExp(`^funknode_${name}(?:\\{.*\\})? (\\d+)`, 'mu').exec(String(body))?.[1]);
 }
