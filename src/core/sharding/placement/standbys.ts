@@ -53,7 +53,8 @@ export function* placeStandbys(request: StandbyRequest): Sliced<Uint16Array[]> {
 class StandbyPlacement {
   readonly columns: Uint16Array[];
   readonly #request: StandbyRequest;
-  readonly #openCount: number;
+  readonly #isStaying: readonly boolean[];
+  readonly #stayingCount: number;
   /** For each segment of the avoid rules, the zones that may have standbys. */
   readonly #zonesIn: (ReadonlySet<number> | undefined)[] = [];
   readonly #zoneOf: Int32Array;
@@ -79,7 +80,8 @@ class StandbyPlacement {
     this.columns = Array.from({ length: replicas }, () => new Uint16Array(ownerOf.length).fill(NO_STANDBY));
     this.#zoneOf = Int32Array.from(targets, ({ zone }) => zones.get(zone) as number);
     this.#isOpen = targets.map(({ kind }) => kind === 'candidate');
-    this.#openCount = this.#isOpen.filter(Boolean).length;
+    this.#isStaying = targets.map(({ kind }) => kind !== 'leaving');
+    this.#stayingCount = this.#isStaying.filter(Boolean).length;
     this.#weights = Float64Array.from(targets, ({ weight }) => weight || 1);
     this.#loads = new Float64Array(targets.length);
     this.#nextLevels = this.#weights.map((weight) => 1 / weight);
@@ -228,30 +230,24 @@ class StandbyPlacement {
     this.#allowed.work += SLOT_WORK;
   }
 
-  /** Returns the most copies of the shard that a zone may have, which is one if the rules leave enough zones. */
+  /**
+   * Returns the most copies of the shard that a zone may have, which is one if the rules leave enough zones. Silent
+   * nodes and their zones still count, because another limit would drop or move the standbys on live nodes.
+   */
   #copiesPerZone(shard: number, owner: number): number {
-    const segment = this.#request.avoided.segmentOf(shard);
+    const { avoided, replicas } = this.#request;
+    const segment = avoided.segmentOf(shard);
     const zones = this.#zonesIn[segment] ?? this.#listZones(segment);
+    const standbys = Math.min(replicas, this.#stayingCount - Number(this.#isStaying[owner]));
     // An owner in any other zone leaves these zones to the standbys.
-    const copies = this.#countStandbys(shard, owner) + Number(zones.has(this.#zoneOf[owner] as number));
+    const copies = standbys + Number(zones.has(this.#zoneOf[owner] as number));
     return Math.ceil(copies / Math.max(1, zones.size));
-  }
-
-  /** Returns the number of standbys that the shard can have, including the silent ones that it keeps. */
-  #countStandbys(shard: number, owner: number): number {
-    const { replicas, standbys, targets } = this.#request;
-    let count = this.#openCount - Number(this.#isOpen[owner]);
-    for (let rank = 0; rank < standbys.length && count < replicas; rank++) {
-      const target = (standbys[rank] as Uint16Array)[shard] as number;
-      if (target !== owner && targets[target]?.kind === 'frozen') count += 1;
-    }
-    return Math.min(replicas, count);
   }
 
   #listZones(segment: number): ReadonlySet<number> {
     const zones = new Set<number>();
     for (let target = 0; target < this.#zoneOf.length; target++) {
-      if (this.#isOpen[target] === true && !this.#request.avoided.isForbiddenIn(segment, target))
+      if (this.#isStaying[target] === true && !this.#request.avoided.isForbiddenIn(segment, target))
         zones.add(this.#zoneOf[target] as number);
     }
     this.#zonesIn[segment] = zones;

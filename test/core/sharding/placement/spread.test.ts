@@ -4,7 +4,11 @@ import { describe, it } from 'node:test';
 import * as fc from 'fast-check';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { NO_STANDBY } from '../../../../src/model/shards/shard-map.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../../src/model/shards/shard-settings.ts';
+import {
+  DEFAULT_SHARD_SETTINGS,
+  REPLICAS_MAX,
+  type ShardSettings,
+} from '../../../../src/model/shards/shard-settings.ts';
 import {
   countLoads,
   type Plan,
@@ -193,7 +197,7 @@ const zoned = fc
     present: fc.uniqueArray(fc.nat(7), { minLength: 2, maxLength: 8 }),
     later: fc.uniqueArray(fc.nat(7), { minLength: 2, maxLength: 8 }),
     shardCount: fc.integer({ min: 1, max: 60 }),
-    replicas: fc.integer({ min: 1, max: 3 }),
+    replicas: fc.integer({ min: 1, max: REPLICAS_MAX }),
   })
   .map(({ zones, present, later, shardCount, replicas }) => ({
     traits: traitsOf(Object.fromEntries(zones.map((zone, i) => [NAMES[i], { zone }]))),
@@ -291,6 +295,24 @@ describe('sharding: standbys and zones', () => {
         for (let shard = 0; shard < shardCount; shard++) {
           const [had, has] = [copiesOf(before, shard), copiesOf(after, shard)];
           assert.ok(has.length >= had.length, `${had} became ${has}`);
+        }
+      }),
+      { numRuns: 300 },
+    );
+  });
+
+  it('PL-5: keeps each shard in separate zones while nodes are silent', async () => {
+    await fc.assert(
+      fc.property(zoned, fc.constantFrom([0], [0, 1]), ({ traits, present, shardCount, settings }, silent) => {
+        fc.pre(present.length > silent.length);
+        const before = plan({ shardCount, candidates: present, traits, settings });
+        const candidates = present.slice(silent.length);
+        const restricted = { frozen: new Set(silent) };
+        const after = plan({ shardCount, previous: before, candidates, traits, settings, restricted });
+        const countZones = (copies: NodeId[]): number => new Set(copies.map((copy) => traits.get(copy)?.zone)).size;
+        for (let shard = 0; shard < shardCount; shard++) {
+          const [had, has] = [copiesOf(before, shard), copiesOf(after, shard)];
+          if (countZones(had) === had.length) assert.ok(countZones(has) >= had.length, `${had} became ${has}`);
         }
       }),
       { numRuns: 300 },
