@@ -12,15 +12,13 @@ import { isLeaderless, withNode } from '../connection.ts';
 import { EXIT_TIMED_OUT, EXIT_UNREACHABLE, ExitError, exitCodeOf } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printJson, printLine } from '../output.ts';
+import { settledCheck } from '../settled-check.ts';
 import { TopState } from '../top-screen.ts';
 import { WatchNarrator } from '../watch-narrator.ts';
 
 // `funkctl check`: queries every node and reports the health of the cluster to a monitoring system.
 
 export type CheckFormat = 'text' | 'json' | 'prometheus';
-
-/** Shard moves and leader elections are routine, so a problem is reported only if it persists after this delay. */
-const SETTLING_MS = 2_000;
 
 /** Runs the checks. The exit code is 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). */
 export async function checkCluster(
@@ -50,11 +48,11 @@ function failure(grade: Grade, text: string): CheckReport {
 async function collectFindings(thresholds: CheckOptions, options: GlobalOptions): Promise<CheckReport> {
   const check = async (client: ManagementClient): Promise<CheckReport> => {
     const survey = new ClusterSurvey(client);
-    const first = runChecks(await survey.read({ probe: true }), thresholds);
-    if (worstGrade(first.findings) === 'ok') return first;
-    await sleep(SETTLING_MS);
-    const reading = await survey.read({ probe: false });
-    return await withAffectedTasks(runChecks(reading, thresholds), reading, client);
+    const { reading, ...report } = await settledCheck(async (isFirst) => {
+      const current = await survey.read({ probe: isFirst });
+      return { ...runChecks(current, thresholds), reading: current };
+    });
+    return await withAffectedTasks(report, reading, client);
   };
   const endpoints = options.endpoint?.split(',').map((endpoint) => endpoint.trim()) ?? [];
   if (endpoints.length < 2) return await withNode(options, check);
