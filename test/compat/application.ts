@@ -21,16 +21,19 @@ export const DISTANT_ALARM: Date = new Date('9000-01-01T00:00:00Z');
 /** There are enough items for their numeric and alphabetical orders to differ. */
 export const WAITING_ITEMS: readonly string[] = Array.from({ length: 20 }, (_, index) => `waiting ${index}`);
 
+const NUMBERS: readonly unknown[] = [Number.NEGATIVE_INFINITY, 2n ** 70n];
 /** One value of each type that an entity can save. */
-export const EVERY_TYPE: unknown = {
+export const EVERY_TYPE: Readonly<Record<string, unknown>> = {
   json: [null, true, -1.5, 'Wert\n\t\0\'"\\ 値 🗝'],
   missing: undefined,
-  numbers: [Number.NaN, Number.NEGATIVE_INFINITY, 2n ** 70n],
+  numbers: NUMBERS,
   map: new Map([[1, new Set(['a', 'b'])]]),
   date: new Date(1_234_567_890_123),
   bytes: [Buffer.of(0, 255), Uint8Array.of(1, 128)],
   resemblesTag: { $: 'Date', v: 0 },
 };
+/** Releases before 0.11.0 also saved NaN, which must still be read. */
+export const EVERY_TYPE_AND_NAN: unknown = { ...EVERY_TYPE, numbers: [Number.NaN, ...NUMBERS] };
 
 /** The values that differ between recordings. Times are in Unix milliseconds. */
 export interface WrittenFacts {
@@ -41,6 +44,8 @@ export interface WrittenFacts {
   readonly lockToken: number;
   /** The first time of a yearly timetable that has never run. Since 0.7.0, whose data also has expiring records. */
   readonly firstPlannedAt?: number;
+  /** Set since 0.11.0, whose entities refuse to save NaN. */
+  readonly omitsNaN?: true;
 }
 
 export interface Journal extends entitiesLibrary.Entity {

@@ -9,6 +9,7 @@ import {
   DISTANT_ALARM,
   EVERY_SECOND,
   EVERY_TYPE,
+  EVERY_TYPE_AND_NAN,
   type JournalOptions,
   LEASED,
   LOCATIONS,
@@ -76,7 +77,7 @@ export async function continuePostgresEntities(opened: OpenedDataSet, postgres: 
 }
 
 async function continueEntities(
-  { build, findings, what }: OpenedDataSet,
+  { build, findings, what, expected }: OpenedDataSet,
   node: FunkNode,
   options: JournalOptions = {},
 ): Promise<void> {
@@ -101,7 +102,7 @@ async function continueEntities(
     // The entity has not been called yet, so only the stored index of alarms can wake it.
     await alarmFires(`${location}/overdue`);
     await compare(`${location}/overdue`, ['set', 'alarm']);
-    await compare(`${location}/types 🔑`, [EVERY_TYPE]);
+    await compare(`${location}/types 🔑`, [expected.written?.[location].omitsNaN ? EVERY_TYPE : EVERY_TYPE_AND_NAN]);
     await compare(`${location}/destroyed`, []);
     const key = `${location}/postponed`;
     await compare(key, ['set', 'postponed'], DISTANT_ALARM);

@@ -36,6 +36,8 @@ export const EXPIRING_CASES: readonly (readonly [Release, Security])[] = [
   ['0.9.0', 'secured'],
   ['0.10.0', 'plain'],
   ['0.10.0', 'secured'],
+  ['0.11.0', 'plain'],
+  ['0.11.0', 'secured'],
 ];
 
 const ROOT_PASSWORD = 'root-secret';

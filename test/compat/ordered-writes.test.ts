@@ -15,7 +15,7 @@ import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { type Build, openBuild } from './build.ts';
 import { NodeRun, scratchFolder } from './program-runs.ts';
-import { LATEST_RELEASE, releasedBuildOrSkip } from './released-build.ts';
+import { OLDEST_PEER, releasedBuildOrSkip } from './released-build.ts';
 
 const WAIT_MS = 120_000;
 const BURST = 5;
@@ -61,7 +61,7 @@ async function checkOrder(endpoints: string[], writers: Writers, disturb: () => 
 }
 
 it('writes keep their order through an upgrade, kills and a downgrade', { skip: skipWithout('etcdctl') }, async (t) => {
-  const released = releasedBuildOrSkip(t, LATEST_RELEASE);
+  const released = releasedBuildOrSkip(t, OLDEST_PEER);
   if (released === undefined) return;
   const nodes: NodeRun[] = [];
   const endpoints: string[] = [];

@@ -10,9 +10,10 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { OLDEST_PEER_VERSION } from '../../src/model/cluster/features.ts';
 import { type Build, openBuild } from './build.ts';
 
-/** The commit of each release. Its data is recorded in `data/`, and the latest one's API in `surface/`. */
+/** The commit of each release. Its data is recorded in `data/`, and its API, from the oldest peer on, in `surface/`. */
 export const RELEASES = {
   '0.1.0': '74fbfdf',
   '0.2.0': 'b159bd6',
@@ -24,9 +25,12 @@ export const RELEASES = {
   '0.8.0': 'ea5ac7b',
   '0.9.0': 'e6ff757',
   '0.10.0': 'ecebc0e',
+  '0.11.0': 'dc081a2',
 } as const;
 export type Release = keyof typeof RELEASES;
 export const LATEST_RELEASE: Release = Object.keys(RELEASES).at(-1) as Release;
+/** The oldest release whose nodes and clients must work beside this version. */
+export const OLDEST_PEER: Release = OLDEST_PEER_VERSION;
 
 const BUILD_RELEASE: string = fileURLToPath(new URL('programs/build-release.js', import.meta.url));
 

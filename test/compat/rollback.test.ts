@@ -1,4 +1,4 @@
-/** Tests that the latest release reads a log that only this version has written, and keeps it in its own snapshot. */
+/** Tests that the oldest peer reads a log that only this version has written, and keeps it in its own snapshot. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,12 +8,12 @@ import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { openBuild } from './build.ts';
 import { NodeRun, scratchFolder } from './program-runs.ts';
-import { LATEST_RELEASE, releasedBuildOrSkip } from './released-build.ts';
+import { OLDEST_PEER, releasedBuildOrSkip } from './released-build.ts';
 
 const SELECTOR = 't='.padEnd(100, 'x');
 
-it(`${LATEST_RELEASE} continues with the keys, settings, timing and pause of this version`, async (t) => {
-  const released = releasedBuildOrSkip(t, LATEST_RELEASE);
+it(`${OLDEST_PEER} continues with the keys, settings, timing and pause of this version`, async (t) => {
+  const released = releasedBuildOrSkip(t, OLDEST_PEER);
   if (released === undefined) return;
   const endpoint = `127.0.0.1:${await freePort()}`;
   const dataDir = scratchFolder();

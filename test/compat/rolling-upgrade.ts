@@ -20,10 +20,12 @@ import type { Security } from './expiring-data.ts';
 import { Findings } from './findings.ts';
 import { NodeRun, scratchFolder } from './program-runs.ts';
 import { freePort } from '../support/ports.ts';
-import { LATEST_RELEASE, type Release } from './released-build.ts';
+import { LATEST_RELEASE, OLDEST_PEER, type Release } from './released-build.ts';
 import { checkReplicasAgree } from './replica-agreement.ts';
 
 export const UPGRADES: readonly (readonly [Release, Security])[] = [
+  [OLDEST_PEER, 'plain'],
+  [OLDEST_PEER, 'secured'],
   [LATEST_RELEASE, 'plain'],
   [LATEST_RELEASE, 'secured'],
 ];

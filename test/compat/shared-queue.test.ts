@@ -1,4 +1,4 @@
-/** Tests that the latest release and this version can share a queue, even if its items reuse dead letters' IDs. */
+/** Tests that the oldest peer and this version can share a queue, even if its items reuse dead letters' IDs. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
@@ -6,13 +6,13 @@ import * as recipesApi from '../../src/recipes.ts';
 import { E2E_TIMEOUT_MS, freshClusterName } from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 import { importEntry } from './build.ts';
-import { LATEST_RELEASE, releasedBuildOrSkip } from './released-build.ts';
+import { OLDEST_PEER, releasedBuildOrSkip } from './released-build.ts';
 
 const IDS = Array.from({ length: 200 }, (_, at) => `order-${at}`);
 const ROUNDS = [1, 2, 3];
 
 it('no dead letter is lost while older workers fail the items of a newer producer', async (test) => {
-  const build = releasedBuildOrSkip(test, LATEST_RELEASE);
+  const build = releasedBuildOrSkip(test, OLDEST_PEER);
   if (build === undefined) return;
   const released = await importEntry<typeof recipesApi>(build, './recipes');
   const clusterName = freshClusterName();
@@ -34,7 +34,7 @@ it('no dead letter is lost while older workers fail the items of a newer produce
 });
 
 it('each item runs once while older and newer workers drain a backlog together', async (test) => {
-  const build = releasedBuildOrSkip(test, LATEST_RELEASE);
+  const build = releasedBuildOrSkip(test, OLDEST_PEER);
   if (build === undefined) return;
   const released = await importEntry<typeof recipesApi>(build, './recipes');
   const clusterName = freshClusterName();

@@ -1,5 +1,5 @@
 /**
- * Tests that processes of the latest release and of this version can share a lock, a counter and a queue. They append
+ * Tests that processes of the oldest peer and of this version can share a lock, a counter and a queue. They append
  * to one file, so the operating system records the order of events.
  */
 import assert from 'node:assert/strict';
@@ -12,7 +12,7 @@ import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
-import { LATEST_RELEASE, releasedBuildOrSkip } from './released-build.ts';
+import { OLDEST_PEER, releasedBuildOrSkip } from './released-build.ts';
 
 const PROGRAM = fileURLToPath(new URL('programs/sharing.js', import.meta.url));
 const NAMES = ['embedded', 'released', 'remote'];
@@ -49,9 +49,9 @@ function checkLock(entries: readonly Entry[]): void {
   }
 }
 
-for (const server of ['this version', 'the latest release'])
+for (const server of ['this version', 'the oldest peer'])
   it(`both versions share a lock, a counter and a queue on a node of ${server}`, async (test) => {
-    const released = releasedBuildOrSkip(test, LATEST_RELEASE);
+    const released = releasedBuildOrSkip(test, OLDEST_PEER);
     if (released === undefined) return;
     const file = join(tempDir('sharing'), 'history');
     const start = (root: string, name: string, ...endpoint: readonly string[]): SpawnedProcess =>

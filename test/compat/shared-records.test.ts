@@ -1,4 +1,4 @@
-/** Tests that the latest release and this one can use the same schedules, `once` records and entities. */
+/** Tests that the oldest peer and this one can use the same schedules, `once` records and entities. */
 // Runs in its own process, because it shifts the clock.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
@@ -9,7 +9,7 @@ import { freshClusterName } from '../e2e/support/node-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { importEntry } from './build.ts';
-import { LATEST_RELEASE, releasedBuildOrSkip } from './released-build.ts';
+import { OLDEST_PEER, releasedBuildOrSkip } from './released-build.ts';
 
 const OPTIONS = { interface: '127.0.0.1', bootstrap: true, thread: 'caller', shards: 7 } as const;
 const MINUTE = 60_000;
@@ -20,7 +20,7 @@ const realNow = Date.now;
 Date.now = () => realNow() + clock.aheadMs;
 
 it('a timetable is changed, rolled back and changed again while both versions run', async (test) => {
-  const build = releasedBuildOrSkip(test, LATEST_RELEASE);
+  const build = releasedBuildOrSkip(test, OLDEST_PEER);
   if (build === undefined) return;
   const released = await importEntry<typeof recipesApi>(build, './recipes');
   await using node = new nodeApi.FunkNode({ ...OPTIONS, clusterName: freshClusterName(), inMemory: true });
@@ -63,8 +63,8 @@ it('a timetable is changed, rolled back and changed again while both versions ru
   await until('the record expires', async () => (await older.once('brief', () => 'older')).ranHere);
 });
 
-it('the latest release keeps an entity whose results are due to be dropped, and its own are dropped later', async (test) => {
-  const build = releasedBuildOrSkip(test, LATEST_RELEASE);
+it('the oldest peer keeps an entity whose results are due to be dropped, and its own are dropped later', async (test) => {
+  const build = releasedBuildOrSkip(test, OLDEST_PEER);
   if (build === undefined) return;
   const older = {
     ...(await importEntry<typeof nodeApi>(build, '.')),

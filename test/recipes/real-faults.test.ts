@@ -12,7 +12,7 @@ import { it, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { secretCredentials } from '../../src/client.ts';
 import { coordination } from '../../src/recipes.ts';
-import { LATEST_RELEASE, releasedBuildOrSkip } from '../compat/released-build.ts';
+import { OLDEST_PEER, releasedBuildOrSkip } from '../compat/released-build.ts';
 import { freshClusterName, Scratch } from '../e2e/support/node-process.ts';
 import { SeverableProxy } from '../e2e/support/severable-proxy.ts';
 import { pause, PeerProcess, skipWithout } from '../peers/peer.ts';
@@ -142,7 +142,7 @@ function checkLocks(history: History): void {
 }
 
 async function run(t: TestContext, kind: Kind): Promise<void> {
-  const released = releasedBuildOrSkip(t, LATEST_RELEASE);
+  const released = releasedBuildOrSkip(t, OLDEST_PEER);
   if (released === undefined) return;
   await using scratch = new Scratch();
   const file = join(scratch.directory, 'history');
@@ -198,7 +198,7 @@ async function run(t: TestContext, kind: Kind): Promise<void> {
   t.diagnostic(`items, locks and counter values: ${totals().join(', ')}`);
 }
 
-const TITLE = `recipes shared with ${LATEST_RELEASE} keep their guarantees under faults`;
+const TITLE = `recipes shared with ${OLDEST_PEER} keep their guarantees under faults`;
 it(`${TITLE} on funknode`, (t) => run(t, 'funknode'));
 it(`${TITLE} on embedded voters`, (t) => run(t, 'embedded'));
 it('recipes keep their guarantees under faults on secured embedded voters', (t) => run(t, 'secured'));

@@ -33,15 +33,19 @@ const HOUR_MS = 3_600_000;
 const AGE_MS = 10 * 365 * 24 * HOUR_MS;
 setClock(Date.now() - AGE_MS);
 
-// The recipes store the host name, which does not belong in the repository.
+// Recipes store the host name and entities store stack traces, neither of which belongs in the repository.
 os.hostname = () => 'recorder';
+Error.stackTraceLimit = 0;
 
 const [root = '', directory = '', postgres = ''] = process.argv.slice(2);
 const build = openBuild(root);
 const { coordination } = await importEntry<typeof recipes>(build, './recipes');
 const { connectManagement } = await importEntry<typeof clientLibrary>(build, './client');
-// Another thread would have the real clock.
-const node = await startApplicationNode(build, directory, { bootstrap: true, shards: 16, thread: 'caller' });
+// A node in its own thread has the real clock, which it needs to derive a new cluster's fencing tokens.
+const creator = await startApplicationNode(build, directory, { bootstrap: true, shards: 16, thread: 'own' });
+await creator.ready();
+await creator.stop();
+const node = await startApplicationNode(build, directory, { thread: 'caller' });
 await node.ready();
 const stores = [await openJournals(build, node), await openJournals(build, node, { name: 'postgres', postgres })];
 const interrupted = new Set<string>();
@@ -139,7 +143,8 @@ async function writeToLocation(location: StorageLocation): Promise<WrittenFacts>
   await shared.once('welcome', () => 'sent', { expireAfterMs: 24 * HOUR_MS });
   const firstPlannedAt = await writeTimetable(shared, location);
   await using lock = await shared.lock('ledger');
-  return { ...(await writeQueue(shared)), ...(await writeSchedule(shared)), lockToken: lock.token, firstPlannedAt };
+  const facts = { ...(await writeQueue(shared)), ...(await writeSchedule(shared)) };
+  return { ...facts, lockToken: lock.token, firstPlannedAt, omitsNaN: true };
 }
 
 /** The node writes a snapshot after 32 to 48 MiB of entries. These fail their comparison, so the store stays small. */

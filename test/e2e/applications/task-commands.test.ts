@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { it } from 'node:test';
 import { openBuild } from '../../compat/build.ts';
-import { LATEST_RELEASE, releasedBuildOrSkip } from '../../compat/released-build.ts';
+import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { PACKAGE } from '../support/shop-processes.ts';
 import { OperatedCluster } from './support/operated-cluster.ts';
 
@@ -111,8 +111,8 @@ it('reports tasks that have left a process, lists that disagree, and a stored se
   await cluster.expect('check', /^FUNKNODE OK/);
 });
 
-it('names a process of the last release', async (t) => {
-  const released = releasedBuildOrSkip(t, LATEST_RELEASE);
+it('names a process of 0.10.0', async (t) => {
+  const released = releasedBuildOrSkip(t, '0.10.0');
   if (released === undefined) return;
   await using cluster = new OperatedCluster(false);
   await cluster.start('n1', { others: { relay: 4 } }, {}, released.root);

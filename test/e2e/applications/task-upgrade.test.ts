@@ -1,12 +1,12 @@
-/** Upgrades processes with tasks from the last release, whose tasks all run on the shards of their keys. */
+/** Upgrades processes with tasks from 0.10.0, whose tasks all run on the shards of their keys. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { LATEST_RELEASE, releasedBuildOrSkip } from '../../compat/released-build.ts';
+import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { BUILD, NAMES, TaskDeployment } from './support/task-deployment.ts';
 
 for (const isSecured of [false, true])
-  it(`upgrades a ${isSecured ? 'secured' : 'plain'} cluster from the last release`, async (t) => {
-    const released = releasedBuildOrSkip(t, LATEST_RELEASE);
+  it(`upgrades a ${isSecured ? 'secured' : 'plain'} cluster from 0.10.0`, async (t) => {
+    const released = releasedBuildOrSkip(t, '0.10.0');
     if (released === undefined) return;
     const deployment = new TaskDeployment(t, { minVoters: 3 });
     const plan = { sets: { relay: 12, monitor: NAMES, a: 1, b: 1, c: 1 }, stopMs: 200 };

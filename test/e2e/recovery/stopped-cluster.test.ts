@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { IS_SOAK } from '../../budget.ts';
 import type { Build } from '../../compat/build.ts';
-import { LATEST_RELEASE, releasedBuildOrSkip } from '../../compat/released-build.ts';
+import { OLDEST_PEER, releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { skipWithout } from '../../peers/peer.ts';
 import { SpawnedProcess } from '../../support/spawned-process.ts';
 import { BUILD, Lan, logs, pressCtrlC } from '../support/lan.ts';
@@ -134,7 +134,7 @@ describe('a cluster that was replaced', { skip: skipWithoutNamespaces() || skipW
   for (const how of RECOVERIES)
     for (const isSecured of [false, true])
       it(`serves no client when it boots after ${how}, ${isSecured ? 'secured' : 'plain'}`, async (t) => {
-        const released = releasedBuildOrSkip(t, LATEST_RELEASE);
+        const released = releasedBuildOrSkip(t, OLDEST_PEER);
         if (released === undefined) return;
         const builds = [BUILD, released];
         await using site = new Site(isSecured);

@@ -1,6 +1,6 @@
 /**
  * Uses a queue, locks and a counter until it is killed, and records its history for `real-faults.test.ts`. SIGUSR2
- * stops everything except its consumers. It also runs with the latest release.
+ * stops everything except its consumers. It also runs with the oldest peer.
  *
  * Usage: `checked-client.js RECIPES_MODULE_URL HISTORY_FILE ENDPOINT...`. Instead of the endpoints, it accepts the options
  * of a node to embed, as JSON.

@@ -1,6 +1,6 @@
 /**
  * The task runner of every simulated process, and a deployment that keeps changing what the processes declare. Unless
- * the cluster raises its tokens, its machines start on the last release, and are upgraded during the faults.
+ * the cluster raises its tokens, its machines start on 0.10.0, and are upgraded during the faults.
  */
 import { BASE_FEATURE, LAST_FEATURE } from '../../../src/model/cluster/features.ts';
 import type { ShardId } from '../../../src/model/ids.ts';
@@ -103,7 +103,7 @@ export class TaskClients {
     return this.#simulation.running().flatMap(({ process }) => (process ? this.#applicationOf(process) : []));
   }
 
-  /** Every fourth process declares nothing. The last release knows no `colocate`, because it always does that. */
+  /** Every fourth process declares nothing. 0.10.0 knows no `colocate`, because it always does that. */
   #declare(machine: Machine): string | undefined {
     const isOld = machine.reads < LAST_FEATURE;
     const sets = (this.#kinds[this.#chance.below(4)] ?? []).map((set) => (isOld ? { ...set, colocate: false } : set));
