@@ -18,6 +18,7 @@ import {
   reading,
   type Store,
   type TxnResult,
+  UNREACHABLE_AFTER_MS,
 } from './store/store.ts';
 import { type Committed, type LaneWrite, type Write, WriteBatches } from './store/write-batches.ts';
 import { WriteGroups } from './store/write-groups.ts';
@@ -74,6 +75,12 @@ export class Session {
     const sentAt = clock.now();
     const granted = await deps.store.grant(deps.lease, ttlSeconds);
     clock.renewed(sentAt, granted);
+    // A grant that waited for a quorum leaves so little of the TTL that any delay would end the caller's first lock or
+    // job. No key is attached yet, so this renewal is valid even if it outlasts what is left.
+    if (untilRenewal(clock, granted) === 0) {
+      const renewalSentAt = clock.now();
+      clock.renewed(renewalSentAt, await deps.store.renew(deps.lease, UNREACHABLE_AFTER_MS));
+    }
     return withoutContext(() => new Session(deps, clock, granted));
   }
 
@@ -83,7 +90,7 @@ export class Session {
     this.#clock = clock;
     this.#batches = new WriteBatches((write) => this.#send(write), timersOf(deps));
     this.#groups = new WriteGroups((transaction) => this.#txn(transaction, true), timersOf(deps));
-    this.#renewLater(this.#untilRenewal(ttlSeconds));
+    this.#renewLater(untilRenewal(clock, ttlSeconds));
     this.#watchExpiry();
   }
 
@@ -305,16 +312,6 @@ export class Session {
     }
   }
 
-  /**
-   * Returns the time until the next renewal. It is measured from the last request rather than from its response, which
-   * may have taken most of the TTL.
-   */
-  #untilRenewal(ttlSeconds: number): number {
-    const ttlMs = ttlSeconds * 1_000;
-    const leftMs = Math.max(ttlMs * (1 - RENEW_AFTER), Math.min(ELECTION_MS, ttlMs - RETRY_MS));
-    return Math.max(0, this.#clock.remainingMs() - leftMs);
-  }
-
   #renewLater(ms: number): void {
     this.#renewal = timersOf(this.#deps).after(ms, () => void this.#renew());
     this.#renewal.keepAlive(false);
@@ -330,7 +327,7 @@ export class Session {
       if (!this.held()) return;
       if (ttlSeconds === 0) return this.#lose(GONE);
       this.#clock.renewed(sentAt, ttlSeconds);
-      this.#renewLater(this.#untilRenewal(ttlSeconds));
+      this.#renewLater(untilRenewal(this.#clock, ttlSeconds));
       if (!this.#isAuditing) void this.#auditKeys();
     } catch {
       // The cause does not matter, because either a later attempt succeeds or the lease expires.
@@ -386,6 +383,16 @@ export class Session {
     this.#lost.abort(error);
     for (const { onLost } of this.#guards) onLost(error);
   }
+}
+
+/**
+ * Returns the time until the next renewal. It is measured from the last request rather than from its response, which
+ * may have taken most of the TTL.
+ */
+function untilRenewal(clock: LeaseClock, ttlSeconds: number): number {
+  const ttlMs = ttlSeconds * 1_000;
+  const leftMs = Math.max(ttlMs * (1 - RENEW_AFTER), Math.min(ELECTION_MS, ttlMs - RETRY_MS));
+  return Math.max(0, clock.remainingMs() - leftMs);
 }
 
 const RESTORED =

@@ -68,6 +68,24 @@ describe('locks', () => {
     assert.equal(lock.held(), true);
   });
 
+  for (const ttlMs of [2_000, TTL_MS])
+    for (const share of [0.5, 0.9])
+      it(`outlast a short outage after a ${ttlMs} ms lease has waited ${share} of its TTL for the store`, async () => {
+        await using world = new FakeWorld();
+        const { shared, connection } = world.start(0, ttlMs);
+        connection.isCut = true;
+        const locking = shared.lock('a').finally(() => {
+          connection.isCut = true;
+        });
+        await world.pass(share * ttlMs - 50);
+        connection.mend();
+        await world.pass(0.6 * ttlMs);
+        const lock = await locking;
+        connection.mend();
+        await world.pass(2 * ttlMs);
+        assert.equal(lock.held(), true);
+      });
+
   it('are lost by a disconnected holder before another process acquires them', async () => {
     await using world = new FakeWorld();
     const cut = world.start();
