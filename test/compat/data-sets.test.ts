@@ -5,10 +5,10 @@ import { skipWithoutPostgres } from '../peers/postgres.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { openBuild } from './build.ts';
 import { openDataSets, openPostgresData, readDataSets } from './open-data-sets.ts';
-import { LATEST_RELEASE, RELEASES } from './released-build.ts';
+import { OLDEST_PEER, RELEASES } from './released-build.ts';
 
 /** The soak runs the thorough checks on the data of all releases. */
-const VERSIONS = IS_SOAK ? undefined : [RELEASES[LATEST_RELEASE]];
+const VERSIONS = IS_SOAK ? undefined : [RELEASES[OLDEST_PEER]];
 
 it('reads the keys and settings of every release', async () => {
   const { lines, checked } = await readDataSets(openBuild(ROOT));

@@ -68,8 +68,14 @@ describe('the compatibility check', () => {
 
   it('ignores an accepted change, but only if a reason is given', () => {
     assert.deepEqual(findingsAfter('programs', 'default voters', '7', ['default voters']), []);
-    assert.deepEqual([...acceptedNames('# of old\ndefault voters # was wrong\n')], ['default voters']);
-    assert.throws(() => acceptedNames('default voters\n'), /gives no reason/);
+    assert.throws(() => acceptedNames('a', '# After a\ndefault voters\n'), /gives no reason/);
+  });
+
+  it('accepts a change only in the comparison with earlier releases', () => {
+    const text = '# After a\ndefault voters # was wrong\n# After b\ndefault shards # was wrong\n';
+    assert.deepEqual([...acceptedNames('a', text)], ['default voters', 'default shards']);
+    assert.deepEqual([...acceptedNames('b', text)], ['default shards']);
+    assert.throws(() => acceptedNames('c', text), /add the line "# After c"/);
   });
 
   it('detects a skipped log entry by its missing keys', () => {

@@ -199,12 +199,12 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
     requests.away = undefined;
     await calls.callThrough(nodes);
     restarts += 1;
-    await checkKeyShards(findings, nodes, credentials);
+    await checkKeyShards(findings, released, nodes, credentials);
     await checkReplicasAgree(findings, gateways, `restart-${restarts}`);
   };
   await findings.part('every node is upgraded, and one is downgraded', async () => {
     await checkReplicasAgree(findings, gateways, 'released');
-    await checkKeyShards(findings, nodes, credentials);
+    await checkKeyShards(findings, released, nodes, credentials);
     await restart(first, build);
     await restart(second, build);
     await restart(second, released);
@@ -229,13 +229,15 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
   return findings;
 }
 
-/** The release creates a cluster with crc64, and no node is given a hash. Every node and a reader must keep using it. */
+/** The release creates the cluster with its default hash. Every node and a reader must keep using it. */
 async function checkKeyShards(
   findings: Findings,
+  released: Build,
   nodes: readonly RoutedNode[],
   credentials: Credential | undefined,
 ): Promise<void> {
-  const expected = KEYS.map((key) => expectedShard('crc64', key, SHARDS));
+  const hash = released.manifest.version === '0.10.0' ? 'crc64' : 'murmur3';
+  const expected = KEYS.map((key) => expectedShard(hash, key, SHARDS));
   const moved = (shards: readonly number[]): string[] => KEYS.filter((_, i) => shards[i] !== expected[i]).slice(0, 5);
   for (const node of nodes) {
     const response = await fetch(`http://127.0.0.1:${node.servicePort}/keys/${KEYS.length}`);

@@ -1,4 +1,4 @@
-/** Tests that the oldest peer and this one can use the same schedules, `once` records and entities. */
+/** Tests that the oldest peer and this version can use the same schedules, `once` records and entities. */
 // Runs in its own process, because it shifts the clock.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';

@@ -45,6 +45,7 @@ const { connectManagement } = await importEntry<typeof clientLibrary>(build, './
 const creator = await startApplicationNode(build, directory, { bootstrap: true, shards: 16, thread: 'own' });
 await creator.ready();
 await creator.stop();
+// Only this thread has the shifted clock.
 const node = await startApplicationNode(build, directory, { thread: 'caller' });
 await node.ready();
 const stores = [await openJournals(build, node), await openJournals(build, node, { name: 'postgres', postgres })];

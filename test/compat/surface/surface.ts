@@ -55,11 +55,17 @@ export function releasedSurfaces(): ReadonlyMap<string, Sections> {
   );
 }
 
-/** Returns the names in `accepted.txt`, which lists intentional corrections of wrong behavior. */
+/**
+ * Returns the names in `accepted.txt` that were changed intentionally after a release. They follow its heading, so a
+ * correction that a release already has does not exempt the name from the comparison with that release.
+ */
 export function acceptedNames(
+  version: string,
   text: string = readFileSync(join(SURFACES, 'accepted.txt'), 'utf8'),
 ): ReadonlySet<string> {
-  const lines = text.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('#'));
+  const [, later] = text.split(`# After ${version}\n`);
+  if (later === undefined) throw new Error(`accepted.txt: add the line "# After ${version}" at the end`);
+  const lines = later.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('#'));
   return new Set(
     lines.map((line) => {
       const [name = '', reason = ''] = line.split(' # ');
@@ -72,8 +78,8 @@ export function acceptedNames(
 export async function checkSurface(build: Build): Promise<Findings> {
   const findings = new Findings('surface');
   const now = await readSurface(build, findings);
-  const accepted = acceptedNames();
-  for (const [version, before] of releasedSurfaces()) compareSurfaces(findings, before, now, { version, accepted });
+  for (const [version, before] of releasedSurfaces())
+    compareSurfaces(findings, before, now, { version, accepted: acceptedNames(version) });
   return findings;
 }
 
