@@ -14,6 +14,7 @@ import {
   decodeText,
   deleting,
   firstIn,
+  isLeaseNotFound,
   isNoSpace,
   reading,
   type Store,
@@ -31,7 +32,6 @@ const ELECTION_MS = 1_800;
 const RETRY_MS = 250;
 /** The maximum number of attempts per write. Each attempt may take the lease's whole remaining time. */
 const WRITE_ATTEMPTS_MAX = 3;
-const NO_LEASE_TEXT = /requested lease not found/;
 
 export interface SessionDependencies {
   readonly store: Store;
@@ -75,8 +75,8 @@ export class Session {
     const sentAt = clock.now();
     const granted = await deps.store.grant(deps.lease, ttlSeconds);
     clock.renewed(sentAt, granted);
-    // A grant that waited for a quorum leaves so little of the TTL that any delay would end the caller's first lock or
-    // job. No key is attached yet, so this renewal is valid even if it outlasts what is left.
+    // A grant that waited for a quorum may leave too little of the TTL for the caller's first lock or job. No key is
+    // attached yet, so it is safe to continue even if the lease expires on this process's clock during the renewal.
     if (untilRenewal(clock, granted) === 0) {
       const renewalSentAt = clock.now();
       clock.renewed(renewalSentAt, await deps.store.renew(deps.lease, UNREACHABLE_AFTER_MS));
@@ -299,7 +299,10 @@ export class Session {
       } catch (error) {
         if (error instanceof OutcomeUnknownError) unknownOutcome = error;
         const isRefused = error instanceof StoreRefusedError;
-        const isGone = isRefused && NO_LEASE_TEXT.test(error.message);
+        const isGone = isLeaseNotFound(error);
+        // A timer may have expired, rather than this session. The store checks leases only if no earlier attempt has
+        // changed the lane, and no later copy can succeed without the lease, so the write has certainly failed.
+        if (isGone && this.#usesTimer(transaction)) throw error;
         if (isGone) this.#lose(GONE);
         if (unknownOutcome === undefined) throw isGone ? this.#reason : error;
         if (this.held() && !isRefused && tries < WRITE_ATTEMPTS_MAX) continue;
@@ -310,6 +313,11 @@ export class Session {
         throw unknownOutcome;
       }
     }
+  }
+
+  /** Returns true if the transaction attaches a key to a lease from `Context.grantTimer`. */
+  #usesTimer({ success }: StoreTransaction): boolean {
+    return success.some((one) => one.kind === 'put' && (one.lease ?? this.lease) !== this.lease);
   }
 
   #renewLater(ms: number): void {

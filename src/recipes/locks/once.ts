@@ -1,14 +1,14 @@
 /** Runs a job once, in whichever process gets to it first. */
 import { type Check, optional, wholeNumber } from '../../base/arguments.ts';
 import { optionFields } from '../../io/option-fields.ts';
-import type { KeyValue, Revision } from '../../model/kv/kv.ts';
+import type { KeyValue, LeaseId, Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { ResultNotStoredError, StoreRefusedError } from '../errors.ts';
 import { type Hold, toLostError, type Term } from '../hold.ts';
 import { formatProblem, formatResult, parseOnceRecord } from './once-record.ts';
 import { sharedTimer } from './shared-timers.ts';
 import { takeTurn } from './wait-queue.ts';
-import { created, putting, reading } from '../store/store.ts';
+import { created, isLeaseNotFound, putting, reading } from '../store/store.ts';
 import { WAIT_CHECKS, Waiting, type WaitOptions } from '../waiting.ts';
 
 const EXPIRY_MS_MIN = 1_000;
@@ -103,12 +103,18 @@ async function run(
   turn.signal.throwIfAborted();
   if (!turn.held()) throw toLostError(turn);
   const lease = expireAfterMs === undefined ? undefined : await sharedTimer(context, expireAfterMs);
-  const write = async (value: Uint8Array): Promise<Uint8Array> => {
+  const commit = async (value: Uint8Array, timer: LeaseId | undefined): Promise<Uint8Array> => {
     const compares = [created(turn.key, turn.token)];
-    const operations = [putting(doneKey, value, lease)];
+    const operations = [putting(doneKey, value, timer)];
     if ((await context.commit({ compares, operations, subject: doneKey })).succeeded) return value;
     throw toLostError(turn);
   };
+  const write = (value: Uint8Array): Promise<Uint8Array> =>
+    commit(value, lease).catch(async (error: unknown) => {
+      if (expireAfterMs === undefined || !isLeaseNotFound(error)) throw error;
+      // The timer has expired or was revoked before the write reached the store.
+      return await commit(value, await context.grantTimer(expireAfterMs));
+    });
   try {
     return await write(record);
   } catch (error) {

@@ -6,7 +6,7 @@ import type { Session } from '../session.ts';
 /** A key may outlive its time by this fraction. */
 const SLACK = 1 / 16;
 
-/** The leases by their end, on the monotonic clock. Whatever can remove them early also ends the session. */
+/** The leases by their end, on the monotonic clock. A restore, which can remove them, also ends the session. */
 const LEASES: WeakMap<Session, Map<number, Promise<LeaseId>>> = new WeakMap();
 
 /** Resolves with a lease that is never renewed, and expires no sooner than `ms` from now. */

@@ -15,7 +15,7 @@ import { commitDeletion } from './queue-removal.ts';
 import { delayAfterFailuresMs, itemDelayMs, type RetryOptions } from '../retry-policy.ts';
 import type { Session } from '../session.ts';
 import { StopSignal } from '../stop-signal.ts';
-import { created, deleting, putting, unchanged } from '../store/store.ts';
+import { created, deleting, isLeaseNotFound, putting, unchanged } from '../store/store.ts';
 
 /**
  * The redelivery delay for an item that could not be moved to the list of failed items. It keeps the item from blocking
@@ -319,11 +319,17 @@ export class Delivery {
     const { keys } = this.#queue;
     const { id, value } = this.claim;
     const lease = ms <= 0 ? undefined : await this.#context.grantTimer(ms);
-    return await this.#write([
-      lease === undefined ? deleting(this.#takenKey) : putting(this.#takenKey, utf8(BACK_OFF), lease),
-      putting(keys.attempts + id, formatLog(log)),
-      ...(this.#isRemoved ? [putting(keys.items + id, value)] : []),
-    ]);
+    try {
+      return await this.#write([
+        lease === undefined ? deleting(this.#takenKey) : putting(this.#takenKey, utf8(BACK_OFF), lease),
+        putting(keys.attempts + id, formatLog(log)),
+        ...(this.#isRemoved ? [putting(keys.items + id, value)] : []),
+      ]);
+    } catch (error) {
+      if (lease === undefined || !isLeaseNotFound(error)) throw error;
+      // The back-off has ended before the write reached the store.
+      return await this.#delay(0, log);
+    }
   }
 
   async #write(operations: readonly StoreOperation[]): Promise<Revision> {

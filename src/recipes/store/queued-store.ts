@@ -15,6 +15,7 @@ import {
   decodeText,
   entryBytes,
   firstKey,
+  isLeaseNotFound,
   type ReadResult,
   requestBytes,
   responseBytes,
@@ -95,7 +96,7 @@ export abstract class QueuedStore implements Store {
     try {
       await this.sendRevoke(lease, REVOKE_MS);
     } catch (error) {
-      if (!isRefusal(error, STORE_ERRORS.leaseNotFound)) throw error;
+      if (!isLeaseNotFound(error)) throw error;
     }
   }
 

@@ -106,6 +106,10 @@ export function isNoSpace(error: unknown): boolean {
   return error instanceof StoreRefusedError && /database space exceeded/.test(error.message);
 }
 
+export function isLeaseNotFound(error: unknown): boolean {
+  return error instanceof StoreRefusedError && /requested lease not found/.test(error.message);
+}
+
 /** Returns the size of the operations' keys and values. */
 export function requestBytes(operations: readonly StoreOperation[]): number {
   let bytes = 0;

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Hold } from '../../../src/recipes/hold.ts';
-import { FakeWorld, settled, TTL_MS } from '../fake-world.ts';
+import { FakeWorld, settled, sleep, TTL_MS } from '../fake-world.ts';
 
 describe('locks', () => {
   it('are granted in order of arrival, with increasing tokens', async () => {
@@ -85,6 +85,38 @@ describe('locks', () => {
         await world.pass(2 * ttlMs);
         assert.equal(lock.held(), true);
       });
+
+  it('are acquired with another lease if the first one expired before its grant was reported', async () => {
+    await using world = new FakeWorld();
+    const { shared, connection } = world.start();
+    connection.grantTakesMs = 1.5 * TTL_MS;
+    const locking = shared.lock('a');
+    await world.pass(TTL_MS);
+    connection.grantTakesMs = 0;
+    await world.pass(3 * TTL_MS);
+    assert.equal((await locking).held(), true);
+  });
+
+  it('are lost before their lease expires in the store, even if its first renewal was reported late', async () => {
+    await using world = new FakeWorld();
+    const { shared, connection } = world.start();
+    const { renew } = connection;
+    connection.grantTakesMs = 0.5 * TTL_MS;
+    connection.renew = async (lease) => {
+      connection.renew = renew;
+      const ttlSeconds = await connection.renew(lease);
+      await sleep(0.5 * TTL_MS);
+      return ttlSeconds;
+    };
+    const locking = shared.lock('a').finally(() => {
+      connection.isCut = true;
+    });
+    await world.pass(TTL_MS);
+    const lock = await locking;
+    assert.equal(lock.held(), true);
+    await world.pass(0.5 * TTL_MS);
+    assert.equal(lock.held(), false);
+  });
 
   it('are lost by a disconnected holder before another process acquires them', async () => {
     await using world = new FakeWorld();
