@@ -131,7 +131,8 @@ export class Session {
   /**
    * Applies a write at most once, regardless of how often the request is retried. Rejects with a {@link LostError} if
    * the lease was lost before the write, in which case nothing has changed. Rejects with an `OutcomeUnknownError` if
-   * there was no response, in which case none of the write's keys remains attached to the lease.
+   * there was no response, in which case none of the write's keys remains attached to the lease. If the write's timer
+   * has expired, it rejects with the store's refusal, and nothing has changed.
    */
   write(write: Write): Promise<Committed> {
     return this.#batches.add(write);
@@ -236,6 +237,8 @@ export class Session {
     const transaction = inLane(lane, number, write);
     const response = await this.#untilResponse(transaction, { createsKey, isPipelined }, doubt).catch(
       async (error: unknown) => {
+        if (error instanceof OutcomeUnknownError && isLeaseNotFound(error.cause))
+          return await this.#cancelRefused(lane, error, createsKey);
         const applied = isNoSpace(error) ? await this.#findApplied(lane) : undefined;
         if (applied !== undefined) return applied;
         // After any other error, the lane is not reused, because a delayed copy of the write may still arrive.
@@ -244,6 +247,17 @@ export class Session {
       },
     );
     return response.succeeded ? response : await this.#resolveFailure(lane, response, createsKey);
+  }
+
+  /**
+   * Settles a write whose retry was refused because its timer is gone. An earlier attempt may have been applied, or
+   * could still follow a delayed copy of the timer's grant. Rejects with the refusal once the write is canceled.
+   */
+  async #cancelRefused(lane: Lane, doubt: OutcomeUnknownError, createsKey: boolean): Promise<TxnResult> {
+    const response = await this.#untilResponse(canceling(lane), { createsKey }, doubt);
+    const stored = firstIn(response.results.at(-1));
+    if (stored !== undefined && outcomeIn(stored.value) === 'canceled') throw doubt.cause;
+    return { ...response, succeeded: false };
   }
 
   /**
@@ -300,9 +314,11 @@ export class Session {
         if (error instanceof OutcomeUnknownError) unknownOutcome = error;
         const isRefused = error instanceof StoreRefusedError;
         const isGone = isLeaseNotFound(error);
-        // A timer may have expired, rather than this session. The store checks leases only if no earlier attempt has
-        // changed the lane, and no later copy can succeed without the lease, so the write has certainly failed.
-        if (isGone && this.#usesTimer(transaction)) throw error;
+        // The missing lease may be a timer, rather than this session's.
+        if (isGone && this.#usesTimer(transaction))
+          throw unknownOutcome === undefined
+            ? error
+            : new OutcomeUnknownError(unknownOutcome.message, { cause: error });
         if (isGone) this.#lose(GONE);
         if (unknownOutcome === undefined) throw isGone ? this.#reason : error;
         if (this.held() && !isRefused && tries < WRITE_ATTEMPTS_MAX) continue;

@@ -7,7 +7,7 @@ import { openBuild } from './build.ts';
 import { openDataSets, openPostgresData, readDataSets } from './open-data-sets.ts';
 import { OLDEST_PEER, RELEASES } from './released-build.ts';
 
-/** The soak runs the thorough checks on the data of all releases. */
+/** The gate uses the oldest peer, whose data differs most among the supported ones. The soak checks all releases. */
 const VERSIONS = IS_SOAK ? undefined : [RELEASES[OLDEST_PEER]];
 
 it('reads the keys and settings of every release', async () => {

@@ -13,6 +13,8 @@ import { WAIT_CHECKS, Waiting, type WaitOptions } from '../waiting.ts';
 
 const EXPIRY_MS_MIN = 1_000;
 const EXPIRY_MS_MAX = 3_650 * 86_400_000;
+/** The maximum number of timers that a record's write tries. */
+const TIMERS_MAX = 3;
 
 export interface OnceOptions extends WaitOptions {
   /**
@@ -102,23 +104,25 @@ async function run(
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
   if (!turn.held()) throw toLostError(turn);
-  const lease = expireAfterMs === undefined ? undefined : await sharedTimer(context, expireAfterMs);
-  const commit = async (value: Uint8Array, timer: LeaseId | undefined): Promise<Uint8Array> => {
+  const write = async (value: Uint8Array): Promise<Uint8Array> => {
     const compares = [created(turn.key, turn.token)];
-    const operations = [putting(doneKey, value, timer)];
-    if ((await context.commit({ compares, operations, subject: doneKey })).succeeded) return value;
-    throw toLostError(turn);
+    let lease: LeaseId | undefined;
+    for (let attempt = 1; ; attempt++) {
+      if (expireAfterMs !== undefined) lease = await sharedTimer(context, expireAfterMs, lease);
+      try {
+        const operations = [putting(doneKey, value, lease)];
+        if ((await context.commit({ compares, operations, subject: doneKey })).succeeded) return value;
+        throw toLostError(turn);
+      } catch (error) {
+        // The timer may have expired, or been revoked, before the write reached the store.
+        if (!isLeaseNotFound(error) || attempt === TIMERS_MAX) throw error;
+      }
+    }
   };
-  const write = (value: Uint8Array): Promise<Uint8Array> =>
-    commit(value, lease).catch(async (error: unknown) => {
-      if (expireAfterMs === undefined || !isLeaseNotFound(error)) throw error;
-      // The timer has expired or was revoked before the write reached the store.
-      return await commit(value, await context.grantTimer(expireAfterMs));
-    });
   try {
     return await write(record);
   } catch (error) {
-    if (!(error instanceof StoreRefusedError) || record.length === 0) throw error;
+    if (!(error instanceof StoreRefusedError) || isLeaseNotFound(error) || record.length === 0) throw error;
     return await write(formatProblem(error));
   }
 }

@@ -6,11 +6,11 @@ import type { Session } from '../session.ts';
 /** A key may outlive its time by this fraction. */
 const SLACK = 1 / 16;
 
-/** The leases by their end, on the monotonic clock. A restore, which can remove them, also ends the session. */
+/** The leases by their end, on the monotonic clock. */
 const LEASES: WeakMap<Session, Map<number, Promise<LeaseId>>> = new WeakMap();
 
-/** Resolves with a lease that is never renewed, and expires no sooner than `ms` from now. */
-export async function sharedTimer(context: Context, ms: number): Promise<LeaseId> {
+/** Resolves with a lease that is never renewed, expires no sooner than `ms` from now, and is not the `missing` one. */
+export async function sharedTimer(context: Context, ms: number, missing?: LeaseId): Promise<LeaseId> {
   const session = await context.session();
   const leases = LEASES.get(session) ?? new Map<number, Promise<LeaseId>>();
   LEASES.set(session, leases);
@@ -19,7 +19,13 @@ export async function sharedTimer(context: Context, ms: number): Promise<LeaseId
   const stepMs = 2 ** Math.floor(Math.log2(ms * SLACK));
   const end = Math.ceil((now + ms) / stepMs) * stepMs;
   const known = leases.get(end);
-  if (known !== undefined) return await known;
+  if (known !== undefined) {
+    const lease = await known;
+    if (lease !== missing) return lease;
+    // Another caller may already have replaced it.
+    if (leases.get(end) === known) leases.delete(end);
+    return await sharedTimer(context, ms);
+  }
   for (const earlier of leases.keys()) if (earlier <= now) leases.delete(earlier);
   const granting = context.grantTimer(end - now);
   leases.set(end, granting);

@@ -327,7 +327,7 @@ export class Delivery {
       ]);
     } catch (error) {
       if (lease === undefined || !isLeaseNotFound(error)) throw error;
-      // The back-off has ended before the write reached the store.
+      // The back-off ended before the write reached the store.
       return await this.#delay(0, log);
     }
   }
