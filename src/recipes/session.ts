@@ -132,7 +132,7 @@ export class Session {
    * Applies a write at most once, regardless of how often the request is retried. Rejects with a {@link LostError} if
    * the lease was lost before the write, in which case nothing has changed. Rejects with an `OutcomeUnknownError` if
    * there was no response, in which case none of the write's keys remains attached to the lease. If the write's timer
-   * has expired, it rejects with the store's refusal, and nothing has changed.
+   * expires before the write is applied, it rejects with the store's refusal.
    */
   write(write: Write): Promise<Committed> {
     return this.#batches.add(write);
@@ -250,8 +250,9 @@ export class Session {
   }
 
   /**
-   * Settles a write whose retry was refused because its timer is gone. An earlier attempt may have been applied, or
-   * could still follow a delayed copy of the timer's grant. Rejects with the refusal once the write is canceled.
+   * Settles a write whose retry was refused because its timer is gone. An earlier attempt may have been applied. A
+   * delayed copy of the grant could also recreate the timer, and a delayed copy of the write would then succeed.
+   * Rejects with the refusal once the write is canceled.
    */
   async #cancelRefused(lane: Lane, doubt: OutcomeUnknownError, createsKey: boolean): Promise<TxnResult> {
     const response = await this.#untilResponse(canceling(lane), { createsKey }, doubt);
@@ -315,7 +316,7 @@ export class Session {
         const isRefused = error instanceof StoreRefusedError;
         const isGone = isLeaseNotFound(error);
         // The missing lease may be a timer, rather than this session's.
-        if (isGone && this.#usesTimer(transaction))
+        if (isGone && this.#usesTimer(transaction) && !(await this.#isGoneFromStore()))
           throw unknownOutcome === undefined
             ? error
             : new OutcomeUnknownError(unknownOutcome.message, { cause: error });
@@ -334,6 +335,14 @@ export class Session {
   /** Returns true if the transaction attaches a key to a lease from `Context.grantTimer`. */
   #usesTimer({ success }: StoreTransaction): boolean {
     return success.some((one) => one.kind === 'put' && (one.lease ?? this.lease) !== this.lease);
+  }
+
+  /** If the store does not respond, this returns false, and leaves the decision to the regular renewals. */
+  #isGoneFromStore(): Promise<boolean> {
+    return this.#deps.store.renew(this.lease, Math.max(1, this.#clock.remainingMs())).then(
+      (ttlSeconds) => ttlSeconds === 0,
+      () => false,
+    );
   }
 
   #renewLater(ms: number): void {

@@ -1,7 +1,7 @@
 /** Runs a job once, in whichever process gets to it first. */
 import { type Check, optional, wholeNumber } from '../../base/arguments.ts';
 import { optionFields } from '../../io/option-fields.ts';
-import type { KeyValue, LeaseId, Revision } from '../../model/kv/kv.ts';
+import type { KeyValue, Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { ResultNotStoredError, StoreRefusedError } from '../errors.ts';
 import { type Hold, toLostError, type Term } from '../hold.ts';
@@ -13,7 +13,7 @@ import { WAIT_CHECKS, Waiting, type WaitOptions } from '../waiting.ts';
 
 const EXPIRY_MS_MIN = 1_000;
 const EXPIRY_MS_MAX = 3_650 * 86_400_000;
-/** The maximum number of timers that a record's write tries. */
+/** The maximum number of attempts to write a record, each with a different timer. */
 const TIMERS_MAX = 3;
 
 export interface OnceOptions extends WaitOptions {
@@ -104,25 +104,35 @@ async function run(
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
   if (!turn.held()) throw toLostError(turn);
-  const write = async (value: Uint8Array): Promise<Uint8Array> => {
-    const compares = [created(turn.key, turn.token)];
-    let lease: LeaseId | undefined;
-    for (let attempt = 1; ; attempt++) {
-      if (expireAfterMs !== undefined) lease = await sharedTimer(context, expireAfterMs, lease);
-      try {
-        const operations = [putting(doneKey, value, lease)];
-        if ((await context.commit({ compares, operations, subject: doneKey })).succeeded) return value;
-        throw toLostError(turn);
-      } catch (error) {
-        // The timer may have expired, or been revoked, before the write reached the store.
-        if (!isLeaseNotFound(error) || attempt === TIMERS_MAX) throw error;
-      }
+  return await writeRecord(context, turn, doneKey, record, expireAfterMs);
+}
+
+/** Resolves with the record, or with the reason that was stored instead because the store refused it. */
+async function writeRecord(
+  context: Context,
+  turn: Hold,
+  doneKey: string,
+  record: Uint8Array,
+  expireAfterMs: number | undefined,
+): Promise<Uint8Array> {
+  const compares = [created(turn.key, turn.token)];
+  let value = record;
+  let lease = expireAfterMs === undefined ? undefined : await sharedTimer(context, expireAfterMs);
+  let timers = 1;
+  for (;;) {
+    try {
+      const operations = [putting(doneKey, value, lease)];
+      if ((await context.commit({ compares, operations, subject: doneKey })).succeeded) return value;
+      throw toLostError(turn);
+    } catch (error) {
+      if (expireAfterMs !== undefined && isLeaseNotFound(error)) {
+        // The timer expired or was revoked before the write reached the store, which would have deleted the record too.
+        if (timers === TIMERS_MAX) return value;
+        timers += 1;
+        lease = await sharedTimer(context, expireAfterMs, lease);
+      } else if (error instanceof StoreRefusedError && value === record && record.length > 0) {
+        value = formatProblem(error);
+      } else throw error;
     }
-  };
-  try {
-    return await write(record);
-  } catch (error) {
-    if (!(error instanceof StoreRefusedError) || isLeaseNotFound(error) || record.length === 0) throw error;
-    return await write(formatProblem(error));
   }
 }

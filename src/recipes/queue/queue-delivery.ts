@@ -327,7 +327,7 @@ export class Delivery {
       ]);
     } catch (error) {
       if (lease === undefined || !isLeaseNotFound(error)) throw error;
-      // The back-off ended before the write reached the store.
+      // The timer expired or was revoked before the write reached the store, so the back-off is over.
       return await this.#delay(0, log);
     }
   }

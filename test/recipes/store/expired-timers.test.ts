@@ -87,7 +87,7 @@ for (const fault of ['delay', 'lost request', 'lost response'] as const)
     });
   });
 
-describe('a write whose timer is gone', () => {
+describe('a write with a timer', () => {
   it('is not applied by a delayed copy that follows a delayed copy of the grant', async () => {
     await using world = new FakeWorld();
     const { context, connection } = world.start();
@@ -127,7 +127,29 @@ describe('a write whose timer is gone', () => {
     assert.equal(session.held(), false);
   });
 
-  it('does not fail the other writes of its batch', async () => {
+  it('is retried in a new session if only the session was revoked', async () => {
+    await using world = new FakeWorld();
+    const { context, connection } = world.start();
+    const session = await context.session();
+    const timer = await context.grantTimer(TTL_MS);
+    await connection.revoke(session.lease);
+    assert.equal(await context.write([], [putting('key', VALUE, timer)]), true);
+    assert.equal(session.held(), false);
+  });
+
+  it('lets once return its result if every timer expires first', async () => {
+    await using world = new FakeWorld();
+    const { shared, connection } = world.start();
+    const job = (): string => {
+      connection.grantTakesMs = DELAY_MS;
+      return 'first';
+    };
+    const running = shared.once('a', job, { expireAfterMs: TIMER_MS });
+    await world.pass(2 * TTL_MS);
+    assert.equal((await running).result, 'first');
+  });
+
+  it('does not fail the other writes of its batch if the timer is gone', async () => {
     await using world = new FakeWorld();
     const { context, connection } = world.start();
     const session = await context.session();
