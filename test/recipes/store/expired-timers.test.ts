@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { OutcomeUnknownError } from '../../../src/api/handle-errors.ts';
 import type { StoreTransaction } from '../../../src/model/kv/kv.ts';
+import type { Queue } from '../../../src/recipes.ts';
+import type { Hold } from '../../../src/recipes/hold.ts';
 import { decodeText, putting, reading } from '../../../src/recipes/store/store.ts';
 import type { FakeClient } from '../fake-store.ts';
 import { FakeWorld, settled, sleep, TTL_MS } from '../fake-world.ts';
@@ -29,15 +31,28 @@ function outlastNextTimer(connection: FakeClient, fault: Fault): void {
   };
 }
 
+interface Consumer {
+  readonly connection: FakeClient;
+  readonly lock: Pick<Hold, 'held'>;
+  readonly queue: Queue;
+  readonly reports: readonly unknown[];
+}
+
+/** Starts a process that holds an unrelated lock, and has a queue with one item. */
+async function startConsumer(world: FakeWorld): Promise<Consumer> {
+  const { shared, connection } = world.start();
+  const lock = await shared.lock('other');
+  const reports: unknown[] = [];
+  const queue = shared.queue('q', { onError: (error) => reports.push(error) });
+  await queue.put('1');
+  return { connection, lock, queue, reports };
+}
+
 for (const fault of ['delay', 'lost request', 'lost response'] as const)
   describe(`a write whose timer expires during a ${fault}`, () => {
     it('records a failed attempt, and keeps the locks of the process', async () => {
       await using world = new FakeWorld();
-      const { shared, connection } = world.start();
-      const lock = await shared.lock('other');
-      const reports: unknown[] = [];
-      const queue = shared.queue('q', { onError: (error) => reports.push(error) });
-      await queue.put('1');
+      const { connection, lock, queue, reports } = await startConsumer(world);
       const item = await queue.take();
       outlastNextTimer(connection, fault);
       const failing = item.fail(new Error('no'), { retryDelayMs: TIMER_MS });
@@ -50,11 +65,7 @@ for (const fault of ['delay', 'lost request', 'lost response'] as const)
 
     it('restores an item that failed after it was marked as done automatically', async () => {
       await using world = new FakeWorld();
-      const { shared, connection } = world.start();
-      const lock = await shared.lock('other');
-      const reports: unknown[] = [];
-      const queue = shared.queue('q', { onError: (error) => reports.push(error) });
-      await queue.put('1');
+      const { connection, lock, queue, reports } = await startConsumer(world);
       const items = queue[Symbol.asyncIterator]();
       const { value: item } = await items.next();
       assert.ok(item);
