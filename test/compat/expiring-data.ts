@@ -238,6 +238,7 @@ async function restoreBackup(findings: Findings, site: Site, before: Observation
     'restore',
     join(folder, 'running.backup'),
     ...target,
+    '--replace',
     '--node-id',
     node.name,
   ]);

@@ -126,7 +126,15 @@ async function checkApplication(opened: OpenedDataSet): Promise<void> {
 
   const restored = { ...opened, what: `${what}, restored from a backup`, folder: scratchFolder() };
   await runOffline(restored, [
-    ['restore', join(folder, 'running.backup'), '--data-dir', join(restored.folder, NODE_ID), '--node-id', NODE_ID],
+    [
+      'restore',
+      join(folder, 'running.backup'),
+      '--replace',
+      '--data-dir',
+      join(restored.folder, NODE_ID),
+      '--node-id',
+      NODE_ID,
+    ],
   ]);
   await continueApplication(restored);
 }
@@ -136,7 +144,7 @@ async function checkSingle({ build, findings, what, folder, expected }: OpenedDa
     ['wal', 'verify', join(folder, 'ada')],
     ['snap', 'verify', join(folder, 'ada')],
     ['backup', 'verify', join(folder, 'running.backup')],
-    ['restore', join(folder, 'stopped.backup'), '--data-dir', join(folder, 'eve'), '--node-id', 'eve'],
+    ['restore', join(folder, 'stopped.backup'), '--replace', '--data-dir', join(folder, 'eve'), '--node-id', 'eve'],
   ]);
   const node = await nodeOfSet(build, { set: 'single', name: 'ada', folder });
   node.start();
@@ -182,7 +190,7 @@ async function checkResized(set: SetName, opened: OpenedDataSet): Promise<void> 
   const { build, findings, folder, expected } = opened;
   await runOffline(opened, [
     ['wal', 'verify', join(folder, 'ada')],
-    ['restore', join(folder, 'running.backup'), '--data-dir', join(folder, 'eve'), '--node-id', 'eve'],
+    ['restore', join(folder, 'running.backup'), '--replace', '--data-dir', join(folder, 'eve'), '--node-id', 'eve'],
   ]);
   for (const name of ['ada', 'eve']) {
     const isRestored = name === 'eve';
@@ -245,7 +253,7 @@ async function checkVoters(opened: OpenedDataSet): Promise<void> {
 
 /** Checks that nodes restored from the same backup and peer list form one cluster. */
 async function restoreTogether({ build, findings, what, folder }: OpenedDataSet): Promise<void> {
-  const restore = ['restore', join(folder, 'running.backup'), '--peers', join(folder, 'peers.json')];
+  const restore = ['restore', join(folder, 'running.backup'), '--replace', '--peers', join(folder, 'peers.json')];
   await runOffline({ build, findings, what }, [
     ['wal', 'verify', join(folder, 'n3')],
     ['backup', 'verify', join(folder, 'stopped.backup')],

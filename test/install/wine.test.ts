@@ -110,7 +110,7 @@ describe('the package on Windows (Wine)', { skip: skipWithoutWine() }, () => {
 
     await run(...FUNKCTL, '--endpoint', restarted.management, 'backup', 'three.backup');
     for (const node of [restarted, second, third]) await node.process.kill();
-    await run(...FUNKNODE, 'restore', 'three.backup', '--data-dir', 'data\\r1', '--node-id', 'r1');
+    await run(...FUNKNODE, 'restore', 'three.backup', '--data-dir', 'data\\r1', '--node-id', 'r1', '--replace');
     const restored = await start('r1');
     assert.match(await run('node', 'kv.mjs', restored.management, 'before'), /^kept/);
     await restored.process.kill();

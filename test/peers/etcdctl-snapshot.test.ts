@@ -40,7 +40,7 @@ it('R-5: an etcdctl snapshot restores keys, leases, users and roles', async (tes
   await etcdctl(first, 'snapshot', 'save', file);
   await kill(first);
 
-  const restored = await funknodeInProcess('restore', file, '--data-dir', fresh);
+  const restored = await funknodeInProcess('restore', file, '--data-dir', fresh, '--replace');
   assert.equal(restored.code, 0, restored.stderr);
   const second = scratch.start({ id: 'n1', cluster, dataDir: fresh });
   await second.operationalUnder({ owners: 1 });

@@ -71,7 +71,7 @@ describe('recipes', { concurrency: true }, () => {
       endpoint,
       backUp: async () => assert.equal((await funkctl(node, 'backup', file)).code, 0),
       restore: async () => {
-        assert.equal((await funknode('restore', file, '--data-dir', dataDir, '--node-id', 'n1')).code, 0);
+        assert.equal((await funknode('restore', file, '--data-dir', dataDir, '--node-id', 'n1', '--replace')).code, 0);
         await kill(node);
         await scratch.start({ id: 'n1', cluster, dataDir, args }).waitForState('Operational');
       },

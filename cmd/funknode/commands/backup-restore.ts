@@ -111,7 +111,10 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     .requiredOption('--data-dir <path>', 'data directory of the new node; it must be empty')
     .option('--node-id <id>', 'ID of the new node; default: the node ID in the backup, or random for an etcd snapshot')
     .option('--peers <file>', 'JSON file with the IDs of all nodes that are restored from this backup')
-    .option('--replace', "stop the backup's cluster for good if its machines return; never use this for a drill")
+    .option(
+      '--replace',
+      "replace the backup's cluster, which stops for good if its machines return; a backup needs this or --cluster-name",
+    )
     .option(
       '--cluster-name <name>',
       `name of the new cluster, for a drill or a staging copy; default: the name in the backup, or ${DEFAULT_CLUSTER_NAME} for an etcd snapshot`,
@@ -120,7 +123,11 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
       '--shard-hash <hash>',
       'for an etcd snapshot: key hash of the new cluster, crc64 or murmur3; default: murmur3',
     )
-    .option('--raise-revisions', 'for an etcd snapshot: start above any revision that etcd reached, without history')
+    .option('--raise-revisions', 'start above any revision that the old store reached, without history; the default')
+    .option(
+      '--no-raise-revisions',
+      'for an etcd snapshot that was taken after the last write: keep its revision and history',
+    )
     .option(...TOKEN_FLOOR_FLAG)
     .action(async (file: string, flags: RestoreFlags) => {
       const { dataDir, nodeId, peers, clusterName, shardHash, raiseRevisions, replace } = flags;
@@ -134,6 +141,10 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
         if (shardHash !== undefined && snapshot === undefined)
           throw new ConfigError([
             `--shard-hash: ${file} is a backup, which keeps its cluster's hash: remove the option`,
+          ]);
+        if (raiseRevisions === false && snapshot === undefined)
+          throw new ConfigError([
+            `--no-raise-revisions: ${file} is a backup, whose revisions are always raised: remove the option`,
           ]);
         const restored = await restoreBackupInParts(dataDir, source, {
           ...options,
@@ -153,8 +164,8 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
       for (const line of outcomeLines(outcome, dataDir)) printLine(line);
       if (clusterName !== undefined && clusterName !== formerName)
         printLine(`start its nodes with --cluster-name ${clusterName}`);
-      else if (snapshot === undefined)
-        for (const line of replace ? [RESTORE_WARNING] : [COPY_NOTICE, RESTORE_WARNING]) printLine(line);
+      if (replace === true) printLine(RESTORE_WARNING);
+      if (snapshot !== undefined && raiseRevisions !== false) printLine(RAISED_NOTICE);
       onCode(EXIT_DONE);
     });
 }
@@ -193,8 +204,8 @@ function parseTokenFloor(text: string | undefined): Date | undefined {
   return new Date(text);
 }
 
-const COPY_NOTICE =
-  'this copy never stops the old cluster: if the old machines might return, restore with --replace instead; for a drill, give it its own --cluster-name';
+const RAISED_NOTICE =
+  'the revisions were raised and the history was dropped, so a watch that resumes gets a compaction error and must read its keys again';
 
 const MEETING_NOTICE =
   "keep the old machines' addresses in the new nodes' --join, unless mDNS finds them: otherwise the two clusters never meet, and both serve";

@@ -219,21 +219,23 @@ export interface RestoreOptions extends TokenFloorOptions {
   readonly peers?: readonly NodeId[] | undefined;
   /**
    * Whether a store from an etcd snapshot starts at the revision floor and discards its history, as a store from a
-   * backup always does. Set it if etcd accepted writes after the snapshot was taken. Default: false.
+   * backup always does. With false, revisions and lock tokens repeat if etcd accepted writes after the snapshot was
+   * taken. Default: true.
    */
   readonly raiseRevisions?: boolean | undefined;
   /**
-   * Whether the cluster that the backup came from stops for good when it meets the new one. Set it if the old machines
-   * might return, and never for a drill. Default: false.
+   * Whether the new cluster replaces the one that the backup came from, which stops for good when the two meet. Never
+   * set it for a drill. Without it, a backup needs another `clusterName`. Default: false.
    */
   readonly replace?: boolean | undefined;
-  /** The name of the new cluster, such as that of a staging copy. Default: the name in the backup. */
+  /** The name of the new cluster, which makes it a copy, as for staging or a drill. Default: the name in the backup. */
   readonly clusterName?: string | undefined;
 }
 
 /**
- * Creates a new cluster from a backup in an empty directory. Rejects with `DirectoryUnusableError` if the directory
- * contains data, and with `TokenFloorError` if the clock is clearly wrong. In both cases, nothing is changed.
+ * Creates a new cluster from a backup in an empty directory. Rejects with `InvalidArgumentError` unless the options
+ * choose between `replace` and another `clusterName`, with `DirectoryUnusableError` if the directory contains data, and
+ * with `TokenFloorError` if the clock is clearly wrong. In these cases, nothing is changed.
  */
 export async function restoreBackup(
   directory: string,
@@ -266,7 +268,7 @@ export async function restoreBackupInParts(
   backup: BackupFile | ScannedBackup,
   options: RestoreOptions,
 ): Promise<Outcome> {
-  const { nodeId = backup.takenBy, peers, tokenFloor, raiseRevisions = false, replace = false } = options;
+  const { nodeId = backup.takenBy, peers, tokenFloor, raiseRevisions = true, replace = false } = options;
   const problem = restoreProblem(backup, options);
   if (problem !== undefined) throw new InvalidArgumentError(problem);
   const clusterName = options.clusterName === backup.clusterName ? undefined : options.clusterName;
@@ -304,10 +306,19 @@ function restoreProblem(
 ): string | undefined {
   if (clusterName !== undefined && !NAME_PATTERN.test(clusterName))
     return `${JSON.stringify(clusterName)} is not a cluster name: use 1 to 64 letters, digits, "-", "_" and ".", and do not start with "."`;
-  if (replace !== true) return undefined;
-  if (isFromEtcd(backup)) return 'a restore from an etcd snapshot cannot replace a cluster: stop etcd yourself';
-  if (clusterName === undefined || clusterName === backup.clusterName) return undefined;
-  return `a cluster with another name cannot replace "${backup.clusterName}", because the two never meet`;
+  if (isFromEtcd(backup))
+    return replace ? 'a restore from an etcd snapshot cannot replace a cluster: stop etcd yourself' : undefined;
+  const keepsName = clusterName === undefined || clusterName === backup.clusterName;
+  if (replace === true)
+    return keepsName
+      ? undefined
+      : `a cluster with another name cannot replace "${backup.clusterName}", because the two never meet`;
+  // A copy with the original's name would grant the same locks as the original, if that one's machines returned.
+  if (!keepsName) return undefined;
+  return (
+    `choose what happens to the original cluster "${backup.clusterName}": pass --replace (replace: true) to stop it ` +
+    'for good if its machines return, or another --cluster-name (clusterName) to make a copy for staging or a drill'
+  );
 }
 
 async function holdingLock<T>(directory: string, work: () => T): Promise<T> {

@@ -80,7 +80,7 @@ class Site implements AsyncDisposable {
     const home = this.nodes.get('home') as NodeProcess;
     const { directory } = this.#scratch;
     const backup = await storeBackup(join(directory, 'backup'), (await home.client()).backup());
-    await restoreBackup(join(directory, 'restored'), backup, { nodeId: 'restored' as NodeId });
+    await restoreBackup(join(directory, 'restored'), backup, { nodeId: 'restored' as NodeId, replace: true });
     await kill(home);
   }
 

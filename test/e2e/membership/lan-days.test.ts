@@ -93,7 +93,8 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
         await broken[Symbol.asyncDispose]();
         await lan.run(3, 'funknode', 'recover', 'rejoin', dataDir, '--yes');
         const named = id === 'its own' ? ['--node-id', (await logs(broken, /node +(\w+) \(voter/))[1] ?? ''] : [];
-        assert.match(await lan.run(3, 'funknode', 'restore', backup, '--data-dir', dataDir, ...named), /new cluster/);
+        const copy = [await lan.backUpCopyOf(1, backup), '--cluster-name', 'clusterfunk', '--data-dir', dataDir];
+        assert.match(await lan.run(3, 'funknode', 'restore', ...copy, ...named), /new cluster/);
         const restored = lan.start(3, declared);
         const [advice, address = ''] = await logs(restored, /has stopped: .* first save them .* --join (\S+)/);
         await pressCtrlC(restored);

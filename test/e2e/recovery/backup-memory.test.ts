@@ -44,7 +44,7 @@ describe('a large store', { skip: skipWithoutNamespaces() }, () => {
 
     // After a restore, the whole store is in the snapshot.
     await peakOf(BUILD.funknode, `recover rejoin ${DATA} --yes`);
-    await isBelow('restore', await peakOf(BUILD.funknode, `restore live --data-dir ${DATA}`), idle, 2);
+    await isBelow('restore', await peakOf(BUILD.funknode, `restore live --replace --data-dir ${DATA}`), idle, 2);
     // In a whole node, the peak would depend on whether a garbage collection precedes the loading of the store.
     const choose = join(dirname(preload), 'choose.cjs');
     writeFileSync(choose, CHOOSE);

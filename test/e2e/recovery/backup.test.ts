@@ -3,7 +3,7 @@
  * leaves behind. It covers R-4, R-5 and R-6 as described in docs/guides/recovery.md. See raft.md 14.
  */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { itInSoak } from '../../support/soak-only.ts';
@@ -70,9 +70,16 @@ describe('backup and recovery of three voters and a non-voter', () => {
     assert.equal((await funknode('backup', 'verify', harmed)).code, 65);
     const fresh = place('fresh');
     assert.equal((await funknodeInProcess('restore', harmed, '--data-dir', fresh)).code, 65);
-    const refused = await funknodeInProcess('restore', file, '--data-dir', place('n1'));
+    const refused = await funknodeInProcess('restore', file, '--data-dir', place('n1'), '--replace');
     assert.deepEqual([refused.code, /overwrites data/.test(refused.stderr)], [78, true]);
-    const restored = await funknode('restore', file, '--data-dir', fresh, '--node-id', 'n1');
+    for (const choice of [[], ['--cluster-name', cluster]]) {
+      const undecided = await funknodeInProcess('restore', file, '--data-dir', fresh, ...choice);
+      assert.deepEqual([undecided.code, existsSync(fresh)], [78, false]);
+      assert.match(undecided.stderr, /choose what happens to the original cluster .* --replace .* --cluster-name/);
+    }
+    const kept = await funknodeInProcess('restore', file, '--data-dir', fresh, '--replace', '--no-raise-revisions');
+    assert.deepEqual([kept.code, /always raised/.test(kept.stderr)], [78, true]);
+    const restored = await funknode('restore', file, '--data-dir', fresh, '--node-id', 'n1', '--replace');
     assert.equal(restored.code, 0, restored.stderr);
     const first = start('n1', fresh);
     const begun = await settled([first], { voters: 1 });
@@ -155,7 +162,7 @@ describe('backup and recovery of three voters and a non-voter', () => {
       writeFileSync(peers, '["n1", "n2"]');
       const folders = ['n1', 'n2'].map((id) => place(`${id}-of-two`)) as [string, string];
       for (const [at, folder] of folders.entries()) {
-        const words = ['--data-dir', folder, '--node-id', `n${at + 1}`, '--peers', peers];
+        const words = ['--data-dir', folder, '--node-id', `n${at + 1}`, '--peers', peers, '--replace'];
         const made = await funknodeInProcess('restore', fileOf('n3'), ...words);
         assert.equal(made.code, 0, made.stderr);
       }

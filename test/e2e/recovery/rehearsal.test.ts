@@ -21,8 +21,7 @@ it('a rehearsal lists the keys of the backup, and the live cluster keeps serving
   for (const [name, program] of Object.entries({ funknode: START, funkctl: FUNKCTL }))
     writeFileSync(join(directory, name), `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"\n`, { mode: 0o755 });
   const guide = readFileSync(new URL('../../../../docs/guides/backup-restore.md', import.meta.url), 'utf8');
-  // Even a node that looks for the live cluster must not find it.
-  const script = (/^sudo (unshare.*?^EOF)$/msu.exec(guide)?.[1] ?? '').replace('shop', `${cluster} --zeroconf`);
+  const script = /^sudo (unshare.*?^EOF)$/msu.exec(guide)?.[1] ?? '';
   const env = { PATH: `${directory}:${process.env['PATH']}`, HOME: directory };
   const { stdout } = await promisify(execFile)('sh', ['-c', script], { cwd: directory, env, timeout: E2E_TIMEOUT_MS });
   assert.match(stdout, /^saved-key$/m);

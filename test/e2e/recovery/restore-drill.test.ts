@@ -55,14 +55,18 @@ class Site extends Lan {
   }
 
   /** The copy has production's node IDs and certificates, so nothing but the restore tells them apart. */
-  async startCopy(extra: readonly string[] = []): Promise<void> {
+  async startCopy({ replaces = false }: { readonly replaces?: boolean } = {}): Promise<void> {
+    const backup = `${this.home(1)}/backup`;
+    const source = replaces
+      ? [backup, '--replace']
+      : [await this.backUpCopyOf(1, backup), '--cluster-name', 'clusterfunk'];
     const peers = `${this.home(1)}/peers.json`;
     writeFileSync(peers, '["n1", "n2", "n3"]');
     for (const at of SPARES) {
       mkdirSync(`${this.home(at)}/data`, { recursive: true, mode: 0o700 });
       if (this.#isSecured) cpSync(`${this.home(at - 3)}/data/tls`, `${this.home(at)}/data/tls`, { recursive: true });
-      const args = [`${this.home(1)}/backup`, '--data-dir', 'data', '--node-id', `n${at - 3}`, '--peers', peers];
-      await logs(this.spawn(at, [BUILD.funknode, 'restore', ...args, ...extra]), /of the new cluster/);
+      const args = [...source, '--data-dir', 'data', '--node-id', `n${at - 3}`, '--peers', peers];
+      await logs(this.spawn(at, [BUILD.funknode, 'restore', ...args]), /of the new cluster/);
     }
     await Promise.all(SPARES.map((at) => logs(this.launch(at, []), /state Operational/)));
   }
@@ -123,7 +127,7 @@ describe('a restore drill', { skip: skipWithoutNamespaces() }, () => {
   it('stops production with --replace, and its non-voter follows', async () => {
     await using site = new Site('--zeroconf', true);
     await site.startProduction();
-    await site.startCopy(['--replace']);
+    await site.startCopy({ replaces: true });
     for (const at of VOTERS) await logs(site.node(at), STOPPED);
     await Promise.all(VOTERS.map((at) => site.node(at)[Symbol.asyncDispose]()));
     await site.expectColor(NON_VOTER, /green/);

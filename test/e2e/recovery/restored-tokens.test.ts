@@ -21,6 +21,7 @@ it('I-29: a cluster issues higher tokens after each restore of the same backup, 
       place('backup'),
       '--data-dir',
       place(folder),
+      '--replace',
       ...args,
     );
     assert.equal(code, 0, stderr);

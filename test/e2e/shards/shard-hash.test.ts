@@ -139,7 +139,7 @@ for (const [hash, option] of [
 
     const refused = await run(build.funknode, ['restore', backup, '--data-dir', restoredDir, ...CRC64]);
     assert.match(refused.err, /keeps its cluster's hash/);
-    await runOffline('restore', backup, '--data-dir', restoredDir);
+    await runOffline('restore', backup, '--data-dir', restoredDir, '--replace');
     const restored = await startNode(t, 'a', [], restoredDir);
     await assertHash(restored, hash);
     // A restored log starts with a snapshot, so this node never sees the creation entry.

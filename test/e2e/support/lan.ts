@@ -75,6 +75,16 @@ export class Lan implements AsyncDisposable {
     return command.output;
   }
 
+  /**
+   * Converts a backup to that of a copy with another name, and returns its path. Restoring it under the original's name
+   * gives a copy that has that name, but does not replace the original.
+   */
+  async backUpCopyOf(at: number, backup: string): Promise<string> {
+    await this.run(at, 'funknode', 'restore', backup, '--data-dir', 'copy', '--cluster-name', 'copy');
+    await this.run(at, 'funknode', 'backup', 'save', 'copy', 'copy.backup');
+    return join(this.home(at), 'copy.backup');
+  }
+
   /** Repeats a `funkctl` command until its output matches, and returns the match. */
   async expect(at: number, command: string, expected: RegExp): Promise<string[]> {
     let output = '';

@@ -206,12 +206,12 @@ describe('building a store', () => {
 });
 
 describe('restoring an etcd snapshot', () => {
-  it('continues at the revision of the snapshot, unless revisions are raised', async () => {
+  it('raises the revisions, unless it is asked to keep them', async () => {
     const snapshot = readEtcdSnapshot(writeSnapshot(), { clusterName: 'moved' });
     const kept = newPath();
     const raised = newPath();
-    await restoreBackup(kept, snapshot);
-    await restoreBackup(raised, snapshot, { raiseRevisions: true });
+    await restoreBackup(kept, snapshot, { raiseRevisions: false });
+    await restoreBackup(raised, snapshot);
     const first = await copyDirectory(kept);
     const second = await copyDirectory(raised);
     assert.equal(first.clusterName, 'moved');

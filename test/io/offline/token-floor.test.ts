@@ -67,7 +67,7 @@ function mockClock(t: TestContext): (nowMs: number) => void {
 
 async function restored(backup: BackupFile, options: RestoreOptions = {}): Promise<string> {
   const folder = newFolder();
-  await restoreBackup(folder, backup, options);
+  await restoreBackup(folder, backup, { replace: true, ...options });
   return folder;
 }
 
@@ -165,9 +165,9 @@ describe('a restore with an incorrect clock', () => {
       const lost = stateIn(await restored(backupWith([PUT])));
       setClock(nowMs);
       const folder = newFolder();
-      await assert.rejects(restoreBackup(folder, backupWith([PUT])), refusal(message));
+      await assert.rejects(restoreBackup(folder, backupWith([PUT]), { replace: true }), refusal(message));
       assert.equal(existsSync(join(folder, 'CLUSTER')), false);
-      await restoreBackup(folder, backupWith([PUT]), { tokenFloor: new Date(TAKEN_AT + HOUR_MS) });
+      await restoreBackup(folder, backupWith([PUT]), { replace: true, tokenFloor: new Date(TAKEN_AT + HOUR_MS) });
       assertAnHourAbove(stateIn(folder), lost);
     });
 
@@ -182,8 +182,11 @@ describe('a restore with an incorrect clock', () => {
     await assert.rejects(forceNewCluster(folder, undefined, { tokenFloor: new Date(TAKEN_AT) }), refusal(needed));
     // The backup does not reveal the earlier restore, but the data that was set aside does.
     await setAside(folder);
-    await assert.rejects(restoreBackup(folder, backupWith([PUT])), refusal(needed));
-    await restoreBackup(folder, backupWith([PUT]), { tokenFloor: new Date(TAKEN_AT + YEAR_MS + HOUR_MS) });
+    await assert.rejects(restoreBackup(folder, backupWith([PUT]), { replace: true }), refusal(needed));
+    await restoreBackup(folder, backupWith([PUT]), {
+      replace: true,
+      tokenFloor: new Date(TAKEN_AT + YEAR_MS + HOUR_MS),
+    });
     assertAnHourAbove(stateIn(folder), ahead);
   });
 

@@ -49,6 +49,7 @@ function newPath(): string {
   return join(root, String(files));
 }
 
+const REPLACE = { replace: true };
 const N1 = 'n1' as NodeId;
 const CLUSTER = 'OOOOOOOOOOOOOOOOOOOOOA' as ClusterId;
 
@@ -147,7 +148,7 @@ describe('a backup file', () => {
     image.write('G', image.indexOf('green'));
     const [path, folder] = [newPath(), newPath()];
     writeFileSync(path, bytesOf({ ...backup, image }));
-    const restoring = withBackupInParts(path, (scanned) => restoreBackupInParts(folder, scanned, {}));
+    const restoring = withBackupInParts(path, (scanned) => restoreBackupInParts(folder, scanned, REPLACE));
     await assert.rejects(restoring, { code: 'FUNK_BAD_BACKUP', message: /do not match its checksum/ });
     assert.equal(readDirectory(folder).identity, undefined);
   });
@@ -160,7 +161,9 @@ describe('a backup file', () => {
     const [path, folder] = [newPath(), newPath()];
     const backup = await storeBackup(path, encodeBackup(sample(puts)));
     const [first, second] = [new Date('2027-02-01T00:00:00Z'), new Date('2027-03-01T00:00:00Z')];
-    await withBackupInParts(path, (scanned) => restoreBackupInParts(folder, scanned, { tokenFloor: first }));
+    await withBackupInParts(path, (scanned) =>
+      restoreBackupInParts(folder, scanned, { ...REPLACE, tokenFloor: first }),
+    );
     const restored = readDirectory(folder);
     const imageOf = ({ log }: typeof restored): Buffer => Buffer.from(log.snapshot?.bytes ?? []);
     assert.ok(imageOf(restored).equals(forcedState(logOfCopy(backup), undefined, first.getTime()).image));
@@ -173,7 +176,7 @@ describe('a backup file', () => {
   it('has the same content whether a stopped node is copied in parts or as a whole', async () => {
     const { backup } = await stored();
     const folder = newPath();
-    await restoreBackup(folder, backup);
+    await restoreBackup(folder, backup, REPLACE);
     const copied = await storeBackup(newPath(), encodeBackup(await copyDirectoryInParts(folder)));
     assert.deepEqual(new Uint8Array(copied.image), (await copyDirectory(folder)).image);
   });
@@ -191,7 +194,7 @@ describe('a restore', () => {
   it('R-5: starts a new cluster above the old one’s log index, with one voter that has a new data ID', async () => {
     const { backup } = await stored();
     const folder = newPath();
-    const outcome = await restoreBackup(folder, backup);
+    const outcome = await restoreBackup(folder, backup, REPLACE);
     assert.ok(outcome.kind === 'begun');
     const found = inspectDirectory(folder);
     assert.notEqual(found.clusterId, CLUSTER);
@@ -214,7 +217,7 @@ describe('a restore', () => {
     ]);
     const path = newPath();
     const folder = newPath();
-    await restoreBackup(folder, await storeBackup(path, encodePaddedBackup(wanted).pieces));
+    await restoreBackup(folder, await storeBackup(path, encodePaddedBackup(wanted).pieces), REPLACE);
     const { snapshot } = readDirectory(folder).log;
     assert.ok(snapshot !== undefined);
     const state = new ReplicatedState();
@@ -232,19 +235,22 @@ describe('a restore', () => {
   it('rejects a non-empty directory, and creates nothing in it', async () => {
     const { backup } = await stored();
     const folder = newPath();
-    await restoreBackup(folder, backup);
+    await restoreBackup(folder, backup, REPLACE);
     const before = inspectDirectory(folder);
-    await assert.rejects(restoreBackup(folder, backup), DirectoryUnusableError);
+    await assert.rejects(restoreBackup(folder, backup, REPLACE), DirectoryUnusableError);
     assert.deepEqual(inspectDirectory(folder), before);
     const foreign = newPath();
     mkdirSync(foreign);
     writeFileSync(join(foreign, 'notes.txt'), 'mine');
-    await assert.rejects(restoreBackup(foreign, backup), /contains notes\.txt, and a restore never overwrites data/);
+    await assert.rejects(
+      restoreBackup(foreign, backup, REPLACE),
+      /contains notes\.txt, and a restore never overwrites data/,
+    );
     assert.deepEqual(readdirSync(foreign), ['notes.txt']);
     mkdirSync(join(folder, 'tls'));
     writeFileSync(join(folder, 'SECURING'), 'refused\n');
     await setAside(folder);
-    assert.equal((await restoreBackup(folder, backup)).kind, 'begun', 'what was set aside is no data');
+    assert.equal((await restoreBackup(folder, backup, REPLACE)).kind, 'begun', 'what was set aside is no data');
     assert.ok(readdirSync(folder).includes('tls'), 'the certificates of the node go on');
   });
 
@@ -258,7 +264,7 @@ describe('a restore', () => {
       ].map(async (peers) => {
         const folder = newPath();
         const nodeId = peers[0] as NodeId;
-        await restoreBackup(folder, backup, { nodeId, peers: peers as NodeId[] });
+        await restoreBackup(folder, backup, { ...REPLACE, nodeId, peers: peers as NodeId[] });
         return inspectDirectory(folder);
       }),
     );
@@ -266,9 +272,9 @@ describe('a restore', () => {
     assert.equal(new Set(begun.map(({ configuration }) => configuration.voters.join())).size, 1);
     for (const { configuration, nodeId, stamp } of begun)
       assert.ok(configuration.voters.includes(memberId(nodeId, stamp)));
-    const other = await restoreBackup(newPath(), backup, { nodeId: N1, peers: ['n1', 'n2'] as NodeId[] });
+    const other = await restoreBackup(newPath(), backup, { ...REPLACE, nodeId: N1, peers: ['n1', 'n2'] as NodeId[] });
     assert.ok(other.kind === 'begun' && other.clusterId !== begun[0]?.clusterId, 'another list is another cluster');
-    const stranger = restoreBackup(newPath(), backup, { nodeId: 'n9' as NodeId, peers: [N1] });
+    const stranger = restoreBackup(newPath(), backup, { ...REPLACE, nodeId: 'n9' as NodeId, peers: [N1] });
     await assert.rejects(stranger, NotAPeerError);
   });
 });
@@ -277,8 +283,8 @@ describe('a forced cluster', () => {
   it('R-4: reports how many of its entries the old cluster may never have committed', async () => {
     const { backup } = await stored();
     const folder = newPath();
-    await restoreBackup(folder, { ...backup, uncertain: 1 });
-    const doubtful = await restoreBackup(newPath(), { ...backup, uncertain: 1 });
+    await restoreBackup(folder, { ...backup, uncertain: 1 }, REPLACE);
+    const doubtful = await restoreBackup(newPath(), { ...backup, uncertain: 1 }, REPLACE);
     assert.ok(doubtful.kind === 'begun' && doubtful.uncertain === 1);
     const sure = await forceNewCluster(folder);
     assert.ok(sure.kind === 'begun' && sure.uncertain === 0, 'what was restored is certain from then on');
@@ -289,7 +295,7 @@ describe('a forced cluster', () => {
     const folders = await Promise.all(
       ['n1', 'n2'].map(async (id) => {
         const folder = newPath();
-        await restoreBackup(folder, backup, { nodeId: id as NodeId });
+        await restoreBackup(folder, backup, { ...REPLACE, nodeId: id as NodeId });
         return folder;
       }),
     );
@@ -309,11 +315,11 @@ describe('a forced cluster', () => {
   it('is completed by rerunning a command that was interrupted after its commit point', async () => {
     const { backup } = await stored();
     const folder = newPath();
-    await restoreBackup(folder, backup);
+    await restoreBackup(folder, backup, REPLACE);
     // Simulate a crash right after the decision was recorded, when the new data is prepared and the old data is still
     // in place.
     const other = newPath();
-    await restoreBackup(other, backup, { nodeId: N1 });
+    await restoreBackup(other, backup, { ...REPLACE, nodeId: N1 });
     const wanted = inspectDirectory(other).clusterId;
     mkdirSync(join(folder, 'incoming'));
     for (const name of ['IDENTITY', 'CLUSTER', 'wal', 'snap'])
