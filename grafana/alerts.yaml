@@ -201,7 +201,7 @@ groups:
         labels: { severity: warning, problem: ClustersShareName }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The clusters {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ClustersShareName"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} have the same name, and both keep serving'
-          description: 'If one is a drill or a staging copy, stop it, or restore it with its own --cluster-name. To keep only one, stop the other''s nodes, run funknode recover rejoin DATA_DIR --yes on each, and start them with --join.'
+          description: 'If both are intended, restore a backup of one with its own --cluster-name. To keep only this one, stop the other''s nodes, run funknode recover rejoin DATA_DIR --yes on each, and start them with --join and this cluster''s secret, if it has one.'
 
       - alert: FunknodeClusterStopped
         expr: >-
@@ -311,7 +311,7 @@ groups:
         labels: { severity: warning, problem: DiscoveredUnreachable }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Nodes have discovered {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DiscoveredUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} through mDNS, but cannot connect'
-          description: 'Nodes that cannot reach each other form separate clusters. Allow the gossip port for TCP and UDP in the firewalls, and check that the nodes share a network. If another program has a default port, a node picks a random one: set a fixed port, and open it. If they are meant to be separate, give them different cluster names.'
+          description: 'Nodes that cannot reach each other cannot be in one cluster. Allow the gossip port for TCP and UDP in the firewalls, and check that the nodes share a network. If another program has a default port, a node picks a random one: set a fixed port, and open it. If they are meant to be separate, give them different cluster names.'
 
       - alert: FunknodeRoutedRequestsFailing
         expr: >-

@@ -6,6 +6,7 @@ import { booleanValue, type Check, optional } from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
+import type { AdvertisedNode } from '../model/gossip/advertised-node.ts';
 import type { JoinName } from '../model/gossip/join-name.ts';
 import type { GossipOutcome, GossipRequest } from '../model/gossip/gossip-request.ts';
 import type { NodeId, ShardId } from '../model/ids.ts';
@@ -295,6 +296,8 @@ export interface Discovered {
    * The names given to `--join`, each with the addresses that it resolved to. These addresses also appear in `gossip`.
    */
   readonly named?: readonly JoinName[];
+  /** All nodes that mDNS advertises with this cluster's name. No cluster is created until they are members or gone. */
+  readonly advertised?: readonly AdvertisedNode[];
 }
 
 /** Rejects unknown options. `ask` itself allows them, because a server passes its whole call as the options. */

@@ -606,7 +606,6 @@ export class LocalNode implements NodeRunner {
       logger: this.#logger('discovery'),
       reportFailure: this.#failures.reporter('discovery'),
       config: () => this.#config,
-      onFound: (gossip) => this.#secured?.heard(gossip),
       goTo: async (address) => (await this.#addresses?.goTo(address)) === true,
       isStopping: () => this.#stopping !== undefined,
     });

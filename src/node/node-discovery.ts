@@ -1,13 +1,15 @@
 /** Connects mDNS discovery to a running node. */
-import type { ReportFailure } from '../model/node/contained-failures.ts';
+import { contained, type ReportFailure } from '../model/node/contained-failures.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { thisHost } from '../config/host-interface.ts';
 import { alternativeAddresses, followsPeers } from '../config/peer-network.ts';
 import type { Random } from '../base/random.ts';
-import type { NodeHandle } from '../api/node-handle.ts';
+import type { Discovered, NodeHandle } from '../api/node-handle.ts';
 import { listSiblingSlots } from '../io/storage/sibling-slots.ts';
 import type { Endpoint } from '../model/endpoint.ts';
+import { isPresent } from '../model/gossip/member.ts';
 import type { NodeId } from '../model/ids.ts';
+import type { NodeEvent } from '../model/node/node-event.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { Discovery } from '../servers/discovery/discovery.ts';
 import { type DiscoveredPeer, strandedText, type StrandedNode } from '../servers/discovery/other-networks.ts';
@@ -23,6 +25,17 @@ const STRANDED_MS = 5_000;
  * sibling's node may still be starting, or may need a stand-in.
  */
 const SIBLING_MS = 6_000;
+/** The interval between queries for the advertised nodes that a new node has not joined. */
+const POLL_MS = 1_000;
+/** Anyone on the link can advertise nodes. */
+const POLLED_MAX = 32;
+/** One of these events follows every change of the node's cluster. */
+const CLUSTER_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set([
+  'clusterFounded',
+  'clusterJoined',
+  'roleChanged',
+  'stateChanged',
+]);
 
 export interface NodeDiscoveryOptions {
   readonly handle: NodeHandle;
@@ -35,7 +48,6 @@ export interface NodeDiscoveryOptions {
   readonly reportFailure: ReportFailure;
   /** Returns the current settings, which change when the node moves to another address. */
   readonly config: () => NodeConfig;
-  readonly onFound: (gossip: readonly Endpoint[]) => void;
   /** Moves the node to a local address. Resolves with true if it moved. */
   readonly goTo: (address: string) => Promise<boolean>;
   readonly isStopping: () => boolean;
@@ -45,7 +57,24 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
   const { handle, nodeId, random, logger } = options;
   const { interface: on, clusterName } = options.config();
   const createsAt = handle.now() + (expectsSibling(options) ? SIBLING_MS : 0);
-  return new Discovery({
+  let isPollDue = false;
+  // While the node has no cluster, the core needs to know which of the advertised nodes are still running.
+  const report = (found: Discovered): void => {
+    if (options.isStopping() || handle.view().clusterId !== undefined) return handle.discovered(found);
+    const advertised = allowedPeers(discovery.peers(), options.config());
+    handle.discovered({ ...found, advertised });
+    if (isPollDue) return;
+    isPollDue = true;
+    setTimeout(contained(options.reportFailure, 'polling discovered nodes', onPoll), POLL_MS).unref();
+  };
+  const onPoll = (): void => {
+    isPollDue = false;
+    const members = new Set(handle.view().members.flatMap((member) => (isPresent(member) ? [member.name] : [])));
+    const isDue = ({ nodeId, silentMs }: DiscoveredPeer): boolean => !members.has(nodeId) && silentMs >= POLL_MS;
+    discovery.confirm(allowedPeers(discovery.peers(), options.config()).filter(isDue).slice(0, POLLED_MAX));
+    report({ gossip: [], searched: false });
+  };
+  const discovery = new Discovery({
     interface: on,
     reach: on.chosenBy === 'option' ? 'own interface' : 'every interface',
     clusterName,
@@ -53,9 +82,8 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
     random,
     onDiscovered: (found) => {
       const waitMs = found.searched ? createsAt - handle.now() : 0;
-      handle.discovered(waitMs > 0 ? { ...found, searched: false } : found);
+      report(waitMs > 0 ? { ...found, searched: false } : found);
       if (waitMs > 0) setTimeout(() => handle.discovered({ gossip: [], searched: true }), waitMs).unref();
-      options.onFound(found.gossip);
     },
     alternatives: () => alternatives(options),
     goTo: options.goTo,
@@ -64,6 +92,14 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
     onNote: (text) => logger.log('info', 'mdns', { text }),
     onWarning: (text) => logger.log('warn', 'mdns', { text }),
   });
+  discovery.setClusterId(handle.view().clusterId);
+  handle.subscribe(({ kind }) => {
+    if (!CLUSTER_EVENTS.has(kind)) return;
+    const { clusterId } = handle.view();
+    discovery.setClusterId(clusterId);
+    if (clusterId === undefined) report({ gossip: [], searched: false });
+  });
+  return discovery;
 }
 
 /** Omits the peers that `--cidrs-allowed` excludes, because the operator does not want this node to reach them. */
@@ -90,7 +126,7 @@ function expectsSibling({ handle, dataDir, config }: NodeDiscoveryOptions): bool
   return listSiblingSlots(dataDir).length > 0;
 }
 
-/** Warns about an unreachable node, because it would create a second cluster with the same name. */
+/** Warns about an unreachable node, because the two cannot be in one cluster. */
 function warnIfStranded(node: StrandedNode, { handle, logger, config, isStopping }: NodeDiscoveryOptions): void {
   const isMember = handle.view().members.some(({ name, status }) => name === node.nodeId && status === 'alive');
   if (isMember || isStopping()) return;

@@ -96,10 +96,10 @@ describe('a node that fails to join', { concurrency: true }, () => {
     const address = at(sealed, 'ep.serf');
     const join = { clusterName: SEALED, join: address };
     const [other, none] = await Promise.all([adviceOf({ ...join, encrypt: key() }), adviceOf(join)]);
-    assert.equal(other, `no cluster was found through --join; ${address}: the gossip keys differ`);
+    assert.equal(other, `no cluster was found through --join; ${address}: the secrets or gossip keys differ`);
     assert.match(
       none,
-      /: the peer encrypts gossip, but this node has no key: to join a secured cluster, set its secret or use --token$/,
+      /: the peer encrypts gossip, but this node has no secret or key: to join a secured cluster, set its secret or use --token$/,
     );
   });
 

@@ -440,6 +440,7 @@ export class Cluster {
         return;
       case 'discovered':
         peers.onDiscovered(input, now);
+        if (input.advertised !== undefined) this.#context.outsiders.onAdvertised(input.advertised, now);
         clusterIdentity.evaluateSoon(now);
         return;
       case 'released':

@@ -20,6 +20,7 @@ import { ClusterBoundary } from './identity/cluster-boundary.ts';
 import { ClusterCreation, mintBoot } from './identity/cluster-creation.ts';
 import { ClusterIdentity } from './identity/cluster-identity.ts';
 import { ClusterJoin } from './identity/cluster-join.ts';
+import { Outsiders } from './identity/outsiders.ts';
 import { StartCheck } from './identity/start-check.ts';
 import { OwnMember } from './own-member.ts';
 import { EarlyBroadcasts } from './peers/early-broadcasts.ts';
@@ -50,6 +51,7 @@ export class ClusterContext implements BaseContext {
   readonly router: PeerRouter;
   readonly startCheck: StartCheck;
   readonly boundary: ClusterBoundary;
+  readonly outsiders: Outsiders;
   readonly clusterCreation: ClusterCreation;
   readonly clusterIdentity: ClusterIdentity;
   readonly clusterJoin: ClusterJoin;
@@ -93,6 +95,7 @@ export class ClusterContext implements BaseContext {
     this.earlyBroadcasts = new EarlyBroadcasts(this);
     this.router = new PeerRouter(this);
     this.startCheck = new StartCheck(this);
+    this.outsiders = new Outsiders(this);
     this.clusterCreation = new ClusterCreation(config.creation);
     this.clusterIdentity = new ClusterIdentity(this);
     this.clusterJoin = new ClusterJoin(this);

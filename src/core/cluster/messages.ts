@@ -9,6 +9,7 @@ import type { StateCopy, OpenParts } from '../../model/cluster/backup.ts';
 import type { DraftName, PartRequest } from '../../model/cluster/snapshot-parts.ts';
 import type { AbandonedCluster } from '../../model/cluster/abandoned-cluster.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
+import type { AdvertisedNode } from '../../model/gossip/advertised-node.ts';
 import type { JoinName } from '../../model/gossip/join-name.ts';
 import type { GossipOutcome, GossipRequest } from '../../model/gossip/gossip-request.ts';
 import type { NodeProof } from '../../model/security/identity.ts';
@@ -72,6 +73,8 @@ export type ClusterInput =
       readonly searched: boolean;
       /** All `--join` names, with the addresses that they currently resolve to. */
       readonly named?: readonly JoinName[];
+      /** All nodes that mDNS currently advertises. They are reported only while this node has no cluster. */
+      readonly advertised?: readonly AdvertisedNode[];
     }
   /** The application has stopped serving the shards listed in the `shardsReleasing` event with this version. */
   | {

@@ -58,10 +58,10 @@ const PENDING: ReadonlySet<DecodeReason> = new Set(['unknownType', 'labelled', '
 
 /** The messages for errors that operators can fix. All other errors use the same message that is sent to the peer. */
 const REASONS: Readonly<Partial<Record<DecodeReason, string>>> = {
-  noKeyFits: 'the gossip keys differ',
+  noKeyFits: 'the secrets or gossip keys differ',
   encrypted:
-    'the peer encrypts gossip, but this node has no key: to join a secured cluster, set its secret or use --token',
-  notEncrypted: 'the peer does not encrypt gossip, but this node has a key',
+    'the peer encrypts gossip, but this node has no secret or key: to join a secured cluster, set its secret or use --token',
+  notEncrypted: 'the peer has no secret or gossip key, but this node has one',
   labelled: 'the gossip labels differ',
   unlabelled: 'the gossip labels differ',
 };

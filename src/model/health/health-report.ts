@@ -49,7 +49,7 @@ export interface DiscoveredNode {
   readonly address: string;
 }
 
-/** Two running clusters with the same name that ignore each other. */
+/** Two running clusters with the same name that ignore each other, or have different secrets. */
 export interface ClusterPair {
   readonly ours: string;
   readonly theirs: string;

@@ -214,8 +214,9 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'progress',
     summary: `The clusters ${SUBJECT} have the same name, and both keep serving`,
     advice:
-      'If one is a drill or a staging copy, stop it, or restore it with its own --cluster-name. To keep only one, stop ' +
-      "the other's nodes, run funknode recover rejoin DATA_DIR --yes on each, and start them with --join.",
+      'If both are intended, restore a backup of one with its own --cluster-name. To keep only this one, stop ' +
+      "the other's nodes, run funknode recover rejoin DATA_DIR --yes on each, and start them with --join and " +
+      "this cluster's secret, if it has one.",
   },
   ClusterStopped: {
     severity: 'fault',
@@ -310,7 +311,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'network',
     summary: `Nodes have discovered ${SUBJECT} through mDNS, but cannot connect`,
     advice:
-      'Nodes that cannot reach each other form separate clusters. Allow the gossip port for TCP and UDP in the ' +
+      'Nodes that cannot reach each other cannot be in one cluster. Allow the gossip port for TCP and UDP in the ' +
       `firewalls, and check that the nodes share a network. ${PORT_ADVICE} ` +
       'If they are meant to be separate, give them different cluster names.',
     localCauses: [...DOWN, 'PortUnreachable'],

@@ -1,9 +1,10 @@
 /**
  * Finds the nodes that mDNS advertises but that this node cannot join. Records outlive a crashed node by two minutes,
- * so a node is reported only if it still responds to mDNS queries after its gossip port was found to be unreachable.
+ * so a node is reported only if it still responds to mDNS queries after its gossip port was found to be unreachable, or
+ * after it was found in another cluster.
  */
 import { formatEndpoint } from '../../model/endpoint.ts';
-import type { DiscoveredNode } from '../../model/health/health-report.ts';
+import type { ClusterPair, DiscoveredNode } from '../../model/health/health-report.ts';
 import { isPresent } from '../../model/gossip/member.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { DiscoveredPeer } from '../../servers/discovery/other-networks.ts';
@@ -25,8 +26,14 @@ export interface PeerDiscovery {
   confirm(peers: readonly DiscoveredPeer[]): void;
 }
 
+export interface UnjoinedNodes {
+  readonly unreachable: DiscoveredNode[];
+  /** The clusters of the nodes that are reachable, but do not gossip with this one, as when their secret differs. */
+  readonly otherClusters: ClusterPair[];
+}
+
 interface Suspicion {
-  /** The time at which the node was found to be unreachable. */
+  /** The time at which the node was found to be unreachable, or in another cluster. */
   readonly since: number;
   queriedAt: number;
   /** The time of its first mDNS response after that, or undefined if it has not responded or is gone. */
@@ -47,15 +54,18 @@ export class DiscoveredPeers {
     return this.#suspicions.size > 0;
   }
 
-  unreachable(view: NodeView, now: number): DiscoveredNode[] {
+  observe(view: NodeView, now: number): UnjoinedNodes {
     const previous = this.#suspicions;
     this.#suspicions = new Map();
-    const found: DiscoveredNode[] = [];
+    const found: UnjoinedNodes = { unreachable: [], otherClusters: [] };
     const queried: DiscoveredPeer[] = [];
     for (const peer of outsiders(this.#discovery.peers(), view)) {
-      if (!peer.isStranded && !this.#isClosed(peer, now)) continue;
-      const node = { node: peer.nodeId, address: formatEndpoint(peer.endpoint) };
-      const key = `${node.node} ${node.address}`;
+      const address = formatEndpoint(peer.endpoint);
+      const isUnreachable = peer.isStranded || this.#isClosed(peer, now);
+      const [ours, theirs] = [view.clusterId, peer.clusterId];
+      const pair = isUnreachable || !ours || !theirs || ours === theirs ? undefined : { ours, theirs, address };
+      if (!isUnreachable && pair === undefined) continue;
+      const key = `${peer.nodeId} ${address} ${pair?.theirs}`;
       const suspicion = previous.get(key) ?? {
         since: now,
         queriedAt: Number.NEGATIVE_INFINITY,
@@ -71,7 +81,9 @@ export class DiscoveredPeers {
         suspicion.queriedAt = now;
         queried.push(peer);
       }
-      if (now - (suspicion.confirmedAt ?? now) >= JOIN_MS) found.push(node);
+      if (now - (suspicion.confirmedAt ?? now) < JOIN_MS) continue;
+      if (pair === undefined) found.unreachable.push({ node: peer.nodeId, address });
+      else found.otherClusters.push(pair);
     }
     if (queried.length > 0) this.#discovery.confirm(queried);
     return found;

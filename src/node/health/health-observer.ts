@@ -116,7 +116,7 @@ export class HealthObserver {
       ...peers.flatMap((peer) => this.#unreachablePorts(peer, sample, entityTags, peers.length)),
       ...responsive.map(({ name, address }): NodePort => ({ node: name, service: 'ping', port: address.port })),
     ];
-    const discovered = this.#discovered?.unreachable(view, now) ?? [];
+    const { unreachable: discovered = [], otherClusters = [] } = this.#discovered?.observe(view, now) ?? {};
     const isLastVoter = this.#hasLostRedundancy(view) && isLeader;
     const { bytes, chargedBytes = bytes } = stats.kv;
     return {
@@ -128,7 +128,7 @@ export class HealthObserver {
       discovered: discovered.filter(({ node }) => !unreachable.some((port) => port.node === node)),
       lastSeen: sample.lastSeen ?? [],
       minutesAhead: sample.minutesAhead ?? 0,
-      otherClusters: this.#otherClusters(sample),
+      otherClusters: this.#otherClusters(sample, otherClusters),
       stalled: isLeader ? this.#stalledVoters(sample) : [],
       responsive: responsive.map(({ name }) => name),
       small: isLeader ? smallNodes(sample) : [],
@@ -157,12 +157,13 @@ export class HealthObserver {
     return this.#wasRedundant || shrunkFrom > 2 || minVoters > 1;
   }
 
-  #otherClusters({ view, now }: HealthSample): ClusterPair[] {
+  #otherClusters({ view, now }: HealthSample, discovered: readonly ClusterPair[]): ClusterPair[] {
     const { clusterId: ours, ignoredClusters = [], role, members } = view;
     if (ours === undefined || (role !== 'Leader' && role !== 'Follower' && members.length > REPORTERS_MAX)) return [];
-    return ignoredClusters
+    const ignored = ignoredClusters
       .filter(({ clusterId }) => this.#persists(`cluster ${clusterId}`, now))
       .map(({ clusterId: theirs, address }) => ({ ours, theirs, address }));
+    return [...new Map([...discovered, ...ignored].map((pair) => [pair.theirs, pair])).values()];
   }
 
   #unmetRules(view: NodeView): readonly UnmetRule[] {

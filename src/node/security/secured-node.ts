@@ -16,7 +16,6 @@ import { CaFollower } from './ca-follower.ts';
 import type { UserAccess } from '../../servers/access/user-access.ts';
 import type { ManagementServerOptions } from '../../servers/management/server.ts';
 import { CertificateRenewal } from './certificate-renewal.ts';
-import { ForeignClusters } from './foreign-clusters.ts';
 import { GossipKeys } from './gossip-keys.ts';
 import { followJoinRevision } from './join-revision.ts';
 import { LocalNodeHandle } from '../local-node-handle.ts';
@@ -60,7 +59,6 @@ export class SecuredNode implements AsyncDisposable {
   #renewal: CertificateRenewal | undefined;
   #follower: CaFollower | undefined;
   #endPeerCheck: () => void = () => undefined;
-  #foreign: ForeignClusters | undefined;
   #endSecuring: () => void = () => undefined;
   #revocationCheck: NodeJS.Timeout | undefined;
   /** Publishes the tags for the current certificate. It does nothing until the node has joined gossip. */
@@ -224,7 +222,6 @@ export class SecuredNode implements AsyncDisposable {
           else loop.request({ kind: 'checkGossip', ...checks }, () => resolve());
         }),
     });
-    this.#foreign = new ForeignClusters({ ...parts, identity });
     const store = new LocalStoreAccess(loop);
     // User-supplied certificates are renewed by another program.
     if (own === undefined) this.#renewal = new CertificateRenewal({ ...parts, config, lifetimeMs: this.#lifetimeMs });
@@ -281,11 +278,6 @@ export class SecuredNode implements AsyncDisposable {
     this.#announce();
   }
 
-  /** Receives the gossip addresses of discovered nodes that use this cluster's name. */
-  heard(endpoints: readonly Endpoint[]): void {
-    this.#foreign?.heard(endpoints);
-  }
-
   /** Renews the certificate after an address change, because it lists the node's addresses. */
   async onAddressChanged(): Promise<void> {
     if (this.#security.keys.signing === undefined) this.#renewal?.checkAddresses();
@@ -307,7 +299,6 @@ export class SecuredNode implements AsyncDisposable {
     this.#follower?.[Symbol.dispose]();
     this.#endPeerCheck();
     this.#renewal?.[Symbol.dispose]();
-    this.#foreign?.[Symbol.dispose]();
     this.#endSecuring();
     await this.#revoked.close();
   }

@@ -108,6 +108,8 @@ export class Discovery implements AsyncDisposable {
   /** Pending queries from other hosts, which are answered together. */
   #pendingQueries: ReceivedQuery[] = [];
   #announcement: Announcement;
+  #endpoints: AnnouncedEndpoints = {};
+  #clusterId: string | undefined;
   #schedule: Schedule | undefined;
   #links: MdnsLinks | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -176,18 +178,25 @@ export class Discovery implements AsyncDisposable {
     this.#turn();
   }
 
+  /** Announces the node's cluster, so that nodes that cannot join this one still know that a cluster is running. */
+  setClusterId(clusterId: string | undefined): void {
+    if (clusterId === this.#clusterId) return;
+    this.#clusterId = clusterId;
+    this.announce(this.#endpoints);
+  }
+
   /** Returns the gossip addresses of the other nodes with the same cluster name, including those on other networks. */
   peers(): DiscoveredPeer[] {
     return this.#others.peers(this.#table, (service) => this.#endpointOf(service), performance.now());
   }
 
-  /** Queries the peers' records again, to find out whether they are still running (RFC 6762 §10.4). */
+  /** Queries the peers' records again, to find out whether they are still running, and in which cluster (RFC 6762 §10.4). */
   confirm(peers: readonly DiscoveredPeer[]): void {
     if (this.#isStopping()) return;
     // A question names its node, so it is sent only where that node was found.
     for (const name of new Set(peers.map(({ on }) => on))) {
       const there = peers.filter(({ on }) => on === name);
-      const questions = there.map(({ instance }) => ({ name: `${instance}.${SERVICE_TYPE}`, type: 'SRV' }));
+      const questions = there.map(({ instance }) => ({ name: `${instance}.${SERVICE_TYPE}`, type: 'ANY' }));
       for (let at = 0; at < questions.length; at += UNRESOLVED_MAX)
         this.#links?.queryOn(name, questions.slice(at, at + UNRESOLVED_MAX));
     }
@@ -423,7 +432,9 @@ export class Discovery implements AsyncDisposable {
   }
 
   #replaceAnnouncement(endpoints: AnnouncedEndpoints): void {
-    this.#announcement = new Announcement(this.#options, endpoints);
+    const { clusterName, nodeId } = this.#options;
+    this.#endpoints = endpoints;
+    this.#announcement = new Announcement({ clusterName, nodeId, clusterId: this.#clusterId }, endpoints);
     for (const endpoint of Object.values(endpoints)) this.#ownEndpoints.add(keyOfEndpoint(endpoint));
   }
 

@@ -4,6 +4,7 @@
  */
 import { isIPv6Address } from '../../base/ip-family.ts';
 import { type Endpoint, formatEndpoint, isRoutable } from '../../model/endpoint.ts';
+import type { AdvertisedNode } from '../../model/gossip/advertised-node.ts';
 import {
   addressTowards,
   isOwnAddress,
@@ -14,7 +15,14 @@ import {
 } from './links.ts';
 import type { ReceivedQuery } from './mdns-socket.ts';
 import type { Sighting } from './network-choice.ts';
-import { type DnsRecord, type Identity, parseInstanceLabel, parseOffer, type ServiceKind } from './records.ts';
+import {
+  announcedClusterId,
+  type DnsRecord,
+  type Identity,
+  parseInstanceLabel,
+  parseOffer,
+  type ServiceKind,
+} from './records.ts';
 import { type FoundService, ServiceTable } from './service-table.ts';
 
 export interface StrandedNode {
@@ -28,15 +36,8 @@ export interface StrandedNode {
 }
 
 /** Another node with this cluster's name, on any network. */
-export interface DiscoveredPeer {
-  readonly nodeId: string;
+export interface DiscoveredPeer extends AdvertisedNode {
   readonly instance: string;
-  /** Its gossip address. */
-  readonly endpoint: Endpoint;
-  /** The time since its last announcement or response. */
-  readonly silentMs: number;
-  /** Whether it is on another interface or uses another IP version, so that this node does not try to join it. */
-  readonly isStranded: boolean;
   /** The interface on which it was found, unless that is this node's own. */
   readonly on?: string | undefined;
 }
@@ -164,6 +165,7 @@ export class OtherNetworks {
           nodeId,
           instance: service.instance,
           endpoint: joinable ?? service.endpoint,
+          clusterId: announcedClusterId(service.text),
           silentMs: now - table.heardAt(service),
           isStranded: joinable === undefined,
           on,

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
+import { type ClusterId, isClusterId } from '../../model/ids.ts';
 
 /** `serf` is the gossip endpoint, and `mgmt` is the management endpoint. */
 export type ServiceKind = 'serf' | 'mgmt';
@@ -61,6 +62,8 @@ export interface SrvData {
 export interface Identity {
   readonly clusterName: string;
   readonly nodeId: string;
+  /** The cluster that the node belongs to, once it has one. */
+  readonly clusterId?: string | undefined;
 }
 
 /** The DNS records for one endpoint. */
@@ -104,7 +107,17 @@ export function parseInstanceLabel(
 
 /** Returns the cluster name in a service's TXT record, if it has one. */
 export function announcedCluster(text: readonly string[]): string | undefined {
-  return text.find((line) => line.startsWith('cluster='))?.slice('cluster='.length);
+  return valueIn(text, 'cluster=');
+}
+
+/** Returns the cluster ID in a service's TXT record, if it has a valid one. */
+export function announcedClusterId(text: readonly string[]): ClusterId | undefined {
+  const id = valueIn(text, 'cid=');
+  return id !== undefined && isClusterId(id) ? id : undefined;
+}
+
+function valueIn(text: readonly string[], prefix: string): string | undefined {
+  return text.find((line) => line.startsWith(prefix))?.slice(prefix.length);
 }
 
 /**
@@ -126,6 +139,7 @@ export function buildServiceRecords(identity: Identity, kind: ServiceKind, endpo
   const name = `${instanceLabel(identity, kind)}.${SERVICE_TYPE}`;
   const family = isIP(endpoint.host);
   const target = family === 0 ? endpoint.host : hostName(identity, endpoint.host);
+  const cluster = kind === 'serf' && identity.clusterId !== undefined ? [`cid=${identity.clusterId}`] : [];
   const address: AddressRecord = {
     type: family === 6 ? 'AAAA' : 'A',
     name: target,
@@ -146,7 +160,7 @@ export function buildServiceRecords(identity: Identity, kind: ServiceKind, endpo
       type: 'TXT',
       name,
       ttl: SERVICE_TTL_S,
-      data: ['txtv=0', 'name=clusterfunk cluster node', `cluster=${identity.clusterName}`],
+      data: ['txtv=0', 'name=clusterfunk cluster node', `cluster=${identity.clusterName}`, ...cluster],
       flush: true,
     },
     address: family === 0 ? undefined : address,

@@ -91,7 +91,7 @@ describe('an encrypted cluster', () => {
     const { dropped } = (nodes[0] as SerfNode).serf.swimStats;
     assert.deepEqual(Object.keys(dropped).sort(), ['labelled', 'noKeyFits', 'notEncrypted', 'unlabelled']);
     const refusal = JSON.stringify(strangers[1]?.replies.get(joins[1] as number));
-    assert.match(refusal, /the peer encrypts gossip, but this node has no key/);
+    assert.match(refusal, /the peer encrypts gossip, but this node has no secret or key/);
   });
 
   it('behaves identically for the same seed', () => {

@@ -152,22 +152,19 @@ it('survive a restart of all, a replaced machine, and a restore after all disks 
   assert.match(await funkctl(c, 'kv', 'get', 'order'), /^paid$/m);
 });
 
-it('form their own cluster beside running applications with the same name, and another secret or none', async () => {
-  await using cluster = new Applications();
-  const strangers = [randomBytes(32).toString('base64'), null].map((secret, at) =>
-    cluster.start(`stranger${at}`, { zeroconf: true }, secret),
-  );
-  await Promise.all(strangers.map(addressOf));
-  const applications = MACHINES.map((one) => cluster.start(one, { zeroconf: true }));
-  await cluster.untilOneCluster(applications);
-  const { members } = JSON.parse(
-    await cluster.run(FUNKCTL, '--cluster-name', cluster.name, '--interface', '127.0.0.1', 'members', '--json'),
-  ) as { members: unknown[] };
-  assert.equal(members.length, 3);
-  await applications[0]?.waitUntil(
-    'a warning',
-    () => /was secured separately. Give all nodes the same secret/.exec(applications[0]?.output ?? '') ?? undefined,
-  );
+it('wait beside a running application with the same name and another secret, or none, and say why', async () => {
+  for (const [secret, cause] of [
+    [randomBytes(32).toString('base64'), 'the secrets or gossip keys differ'],
+    [null, 'the peer has no secret or gossip key'],
+  ] as const) {
+    await using cluster = new Applications();
+    await addressOf(cluster.start('stranger', { zeroconf: true }, secret));
+    const applications = MACHINES.map((one) => cluster.start(one, { zeroconf: true }));
+    for (const one of applications) {
+      await one.waitUntil('the cause', () => one.output.includes(cause) || undefined);
+      assert.match(one.output, /does not create a second cluster/);
+    }
+  }
 });
 
 it('workers of one machine return to their directories, and refuse one with another secret', async () => {

@@ -194,7 +194,7 @@ it('admits every role and tokens, but no node with another secret or none', asyn
   await cluster.restart('guest', { token, role: 'non-voter', join: addressOf(follower, 'serf') });
   await (await cluster.restart('guest', { role: 'non-voter' })).ready(CALL);
 
-  await cluster.untilLogged(/^other: .*the gossip keys differ/);
+  await cluster.untilLogged(/^other: .*the secrets or gossip keys differ/);
   await cluster.untilLogged(/^plain: .*the peer encrypts gossip/);
   const namesAt = (id: string): string[] =>
     cluster

@@ -9,6 +9,8 @@ import { type FakeMember, fakeView } from '../../fake-node-handle.ts';
 import { zeroStats } from '../../fake-node-stats.ts';
 
 const CONTACT = { respondsToRaft: false, renewsLease: false, missesGossipPings: false, missesLivenessPings: false };
+const OURS = 'AAAAAAAAAAAAAAAAAAAAAA';
+const THEIRS = 'ZZZZZZZZZZZZZZZZZZZZZA';
 const REPORT = 'discovered=n2@10.0.0.2:7946';
 
 /** The node n1. The fields describe the peers that it has discovered. */
@@ -18,6 +20,7 @@ class Lan {
   port: PortState = 'silent';
   isRunning = true;
   isStranded = false;
+  clusterId: string | undefined;
   members: readonly FakeMember[] = [];
   queries = 0;
   probes = 0;
@@ -37,6 +40,7 @@ class Lan {
         endpoint: { host: this.host, port: 7946 },
         silentMs: this.#now - this.#heardAt,
         isStranded: this.isStranded,
+        clusterId: this.clusterId,
       })),
     confirm: () => {
       this.queries += 1;
@@ -106,6 +110,18 @@ describe('a peer that mDNS advertises', () => {
       { node: 'n2', address: '[fd00::2]:7946' },
     ]);
     assert.equal(lan.probes, 0);
+  });
+
+  it('is reported as another cluster for as long as it runs in one, and its port is open', async () => {
+    const lan = new Lan();
+    assert.equal(await lan.after(30, { port: 'open' }), '');
+    assert.equal(await lan.after(30, { clusterId: OURS }), '');
+    assert.equal(
+      await lan.after(6, { clusterId: THEIRS, ids: ['n2', 'n3'] }),
+      `clusters=${OURS}@${THEIRS}@10.0.0.2:7946`,
+    );
+    assert.equal(await lan.after(16, { isRunning: false }), '');
+    assert.equal(lan.reports.size, 1);
   });
 
   it('causes a bounded amount of work, however many there are', async () => {

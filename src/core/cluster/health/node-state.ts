@@ -10,6 +10,7 @@ import { applicationState, TAG_ATTACHMENT } from '../../../model/gossip/tags.ts'
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterCreation } from '../identity/cluster-creation.ts';
 import type { ClusterIdentity, Conflict } from '../identity/cluster-identity.ts';
+import type { Outsiders, OutsiderWait } from '../identity/outsiders.ts';
 import type { NodeLocations } from '../peers/node-locations.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { CatchUpProgress } from '../replica/catch-up.ts';
@@ -118,6 +119,8 @@ export interface NodeStateInput {
   readonly unreached: () => readonly string[];
   /** Returns each address that responded but refused to gossip with this node, with the reason. */
   readonly refusals: () => readonly string[];
+  /** Describes the discovered nodes that this node cannot join, if there are any. */
+  readonly outsiders?: () => OutsiderWait | undefined;
 }
 
 interface NodeStateContext extends Pick<BaseContext, 'config'> {
@@ -126,6 +129,7 @@ interface NodeStateContext extends Pick<BaseContext, 'config'> {
   readonly gracefulLeave: Pick<GracefulLeave, 'isDraining' | 'phase'>;
   readonly locations: NodeStateInput['locations'];
   readonly nodeState: Pick<NodeStateTracker, 'hasSeenLeader' | 'leader' | 'leaderChangedAt' | 'stateSince'>;
+  readonly outsiders: Pick<Outsiders, 'describe'>;
   readonly ownMember: {
     readonly supersededBy: ClusterId | undefined;
     readonly size: Pick<ClusterSize, 'votersMin'>;
@@ -160,6 +164,7 @@ export function buildNodeStateInput(
     clusterIdentity,
     clusterCreation,
     locations,
+    outsiders,
     peers,
     shardHolds,
   }: NodeStateContext,
@@ -224,6 +229,7 @@ export function buildNodeStateInput(
     awaited: clusterIdentity.awaited,
     unreached: () => peers.unreached(),
     refusals: () => peers.refusals(),
+    outsiders: () => outsiders.describe(),
   };
 }
 

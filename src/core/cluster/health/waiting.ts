@@ -273,6 +273,8 @@ function waitingOnConflict({ conflict, clusterId, dataDir, locations }: NodeStat
 
 function waitingForMembers(input: NodeStateInput): Waiting | undefined {
   if (input.now - input.startedAt < QUORUM_TIMEOUT_MS * 3) return undefined;
+  const outsiders = input.outsiders?.();
+  if (outsiders !== undefined) return { reason: 'members', since: input.startedAt, ...outsiders };
   // The names of the missing nodes are unknown.
   return { reason: 'members', nodes: [], since: input.startedAt, advice: membersAdvice(input) };
 }

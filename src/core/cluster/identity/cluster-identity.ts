@@ -18,6 +18,7 @@ import type { Replica } from '../replica/replica.ts';
 import type { ClusterCreation } from './cluster-creation.ts';
 import { isCopyOf, type OwnCluster } from './merge-rules.ts';
 import { OtherClusters } from './other-clusters.ts';
+import type { Outsiders } from './outsiders.ts';
 
 /**
  * How long a second cluster must be visible before any decision is made. When a node switches clusters, its updated
@@ -89,6 +90,7 @@ interface ClusterIdentityContext extends Pick<BaseContext, 'config'> {
     readonly duplicateIdCluster: ClusterId | undefined;
   };
   readonly clusterCreation: Pick<ClusterCreation, 'evaluate' | 'isBootstrap' | 'mayCreate'>;
+  readonly outsiders: Pick<Outsiders, 'isEmpty'>;
   readonly ownMember: {
     claim(now: MonotonicMs): ClusterClaim | undefined;
     readonly replica: Pick<Replica, 'configuration' | 'isLeader' | 'raft'>;
@@ -319,7 +321,7 @@ export class ClusterIdentity {
 
   /** Decides whether a node without a cluster should follow one or create one. */
   #decide(others: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
-    const { boundary, clusterCreation, ownMember, peers } = this.#context;
+    const { boundary, clusterCreation, outsiders, ownMember, peers } = this.#context;
     const members = inActiveClusters(others).filter((peer) => !this.hasLeft(peer.clusterId));
     // Prefer clusters that have a voter. Non-voters keep their cluster ID after all its voters are gone, and may
     // outnumber the voters of the cluster that replaces it.
@@ -329,6 +331,7 @@ export class ClusterIdentity {
     if (largest !== undefined) return { kind: 'follow', clusterId: largest };
     if (boundary.ignored.length > 0 || others.some(({ clusterId }) => clusterId !== undefined)) return undefined;
     if (!this.mayCreate || others.some(({ merge }) => merge?.mode === 'creating')) return undefined;
+    if (!clusterCreation.isBootstrap && !outsiders.isEmpty) return undefined;
     const self = nodeIdOf(ownMember.self);
     const undecided = others.filter((peer) => peer.kind === 'voter').map((peer) => peer.node);
     const eligible = others.filter(({ merge }) => merge?.mode === 'eligible').map((peer) => peer.node);

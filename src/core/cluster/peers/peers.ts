@@ -469,6 +469,11 @@ export class Peers {
     );
   }
 
+  /** Returns why the last join through this address failed, if it did. */
+  joinFailureAt(endpoint: Endpoint): JoinFailure | undefined {
+    return this.#joinResults.get(formatEndpoint(endpoint));
+  }
+
   #hasJoined(key: string): boolean {
     return this.#joinResults.has(key) && this.#joinResults.get(key) === undefined;
   }

@@ -48,6 +48,7 @@ class Harness {
   peers: readonly Peer[] = [];
   voters: readonly MemberId[] = [];
   isUntouched = true;
+  readonly outsiders: { isEmpty: boolean } = { isEmpty: true };
   /** The last index of the log and the last applied index. */
   lastIndex = 9;
   appliedIndex = 9;
@@ -81,7 +82,13 @@ class Harness {
     const ownMember = { self: SELF, replica: {}, claim: () => this.#claim() };
     Object.defineProperty(ownMember, 'replica', { get: () => this.#replica() });
     const clusterCreation = new ClusterCreation(mode);
-    const context = fakeContext({ config: { kind, ...past }, clusterCreation, peers, ownMember });
+    const context = fakeContext({
+      config: { kind, ...past },
+      clusterCreation,
+      peers,
+      ownMember,
+      outsiders: this.outsiders,
+    });
     this.clusterIdentity = new ClusterIdentity(context);
   }
 
@@ -128,6 +135,19 @@ describe('a node without a cluster', () => {
     const bench = new Harness();
     bench.peers = [peer('n', undefined)];
     assert.deepEqual(bench.look(1_000)[0], { kind: 'create' });
+  });
+
+  it('creates none while mDNS advertises a node that it has not joined, except with --bootstrap', () => {
+    for (const mode of [ZEROCONF, { ...ZEROCONF, expect: 1 }, { ...NEVER, initialNodes: [nodeIdOf(SELF)] }]) {
+      const bench = new Harness(mode);
+      bench.outsiders.isEmpty = false;
+      assert.deepEqual(bench.look(60_000), []);
+      bench.outsiders.isEmpty = true;
+      assert.deepEqual(bench.look(1_000)[0], { kind: 'create' });
+    }
+    const forced = new Harness({ ...ZEROCONF, isBootstrap: true });
+    forced.outsiders.isEmpty = false;
+    assert.deepEqual(forced.look(), [{ kind: 'create' }]);
   });
 
   it('follows a cluster that is advertised in gossip', () => {

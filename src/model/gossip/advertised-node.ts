@@ -1,0 +1,14 @@
+import type { Endpoint } from '../endpoint.ts';
+
+/** Another node that mDNS advertises with this cluster's name, whether or not it is a member. */
+export interface AdvertisedNode {
+  readonly nodeId: string;
+  /** Its gossip address. */
+  readonly endpoint: Endpoint;
+  /** The cluster that it says it belongs to, if any. */
+  readonly clusterId?: string | undefined;
+  /** The time since its last announcement or response. */
+  readonly silentMs: number;
+  /** Whether it is on another interface or uses another IP version, so that this node does not try to join it. */
+  readonly isStranded: boolean;
+}
