@@ -124,8 +124,8 @@ export interface ShardHooks {
    * the work in progress has finished. If the hook rejects, or resolves after `deadlineMs` (on the same clock as
    * `now()`), this node logs an error and loses its lease, and the shards move once the lease has expired. It is safe
    * to resolve after the signal has been aborted. The list can include shards that the application has not loaded, or
-   * has discarded in a superseded call, so hand over only the state that it has. Default: shards are released
-   * immediately.
+   * has discarded in a superseded call, so hand over only the state that it has. Shards that a hold or a routed request
+   * still uses are listed in a later call, after that work or a second. Default: shards are released immediately.
    */
   readonly onRelease?: (shards: readonly ShardId[], deadlineMs: number, release: ShardRelease) => Promise<void>;
   /**

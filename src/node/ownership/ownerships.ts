@@ -36,6 +36,8 @@ import { emitWarning } from '../../io/process-warning.ts';
 
 /** How long free shards wait for held ones. Each part of a release costs the cluster another shard map. */
 export const PART_INTERVAL_MS = 100;
+/** How long `onRelease` waits for the work on a shard. It is short, because the hook may be what ends a long poll. */
+const HOOK_WAIT_MS = 1_000;
 /** The interval for checking whether lost shards are served again, where no event reports that. */
 export const RESUME_CHECK_MS = 100;
 /** Entities accept calls for a held shard during this fraction of a release, so that the last ones can still finish. */
@@ -173,6 +175,16 @@ interface Acquisition {
   readonly controller: AbortController;
   left: number;
   isResolved: boolean;
+}
+
+/** The calls to `onRelease` for one release. */
+export interface HookProgress {
+  /** Whether a call is still running, or is yet to be made. */
+  readonly isRunning: boolean;
+  /** Resolves when `isRunning` has become false. */
+  readonly ended: Promise<void>;
+  /** Returns true if the shard's call has not resolved, or has handed over state. */
+  needs(slot: ShardId): boolean;
 }
 
 /** A release for which `onRelease` has been called. */
@@ -379,9 +391,9 @@ export class Ownerships implements HostedOwnerships {
 
   /**
    * Waits until the holds on a release's shards have ended, or the release is canceled or almost overdue. Meanwhile, it
-   * releases the shards that are free, except those `withState` to hand over (O-33). Resolves with the remaining ones.
+   * releases the shards that are free, except those that the `hook` still needs (O-33). Resolves with the remaining ones.
    */
-  async whenFree(call: ReleaseCall, withState: ReadonlySet<ShardId>): Promise<readonly OwnedSlot[]> {
+  async whenFree(call: ReleaseCall, hook?: HookProgress): Promise<readonly OwnedSlot[]> {
     const { deadlineMs, signal } = call;
     const node = this.#host?.node;
     let rest = call.shards;
@@ -389,21 +401,14 @@ export class Ownerships implements HostedOwnerships {
     const giveUpAt = node.now() + holdTimeMs(deadlineMs - node.now());
     const listHeld = (): Tenure[] => rest.flatMap((slot) => this.#listHeld(slot));
     let warnAt = node.now() + Math.min(SLOW_HOLD_MS, (deadlineMs - node.now()) / 2);
-    const mustWait = (): boolean => !signal.aborted && node.now() < giveUpAt && listHeld().length > 0;
-    const hasState = ({ shard }: OwnedSlot): boolean => withState.has(shard);
-    const mustStay = (slot: OwnedSlot): boolean => hasState(slot) || this.#listHeld(slot).length > 0;
+    const isBusy = (): boolean => listHeld().length > 0 || hook?.isRunning === true;
+    const mustWait = (): boolean => !signal.aborted && node.now() < giveUpAt && isBusy();
+    const isNeeded = ({ shard }: OwnedSlot): boolean => hook?.needs(shard) === true;
+    const mustStay = (slot: OwnedSlot): boolean => isNeeded(slot) || this.#listHeld(slot).length > 0;
     for (let isFirst = true; mustWait(); isFirst = false) {
-      if (withState.size > 0) this.#setWaiting(call, rest.filter(hasState));
-      await new Promise<void>((resolve) => {
-        const finish = (): void => {
-          timer.cancel();
-          signal.removeEventListener('abort', finish);
-          resolve();
-        };
-        const timer = timersOf(node).after(Math.max(1, Math.min(PART_INTERVAL_MS, giveUpAt - node.now())), finish);
-        signal.addEventListener('abort', finish);
-        void Promise.all(listHeld().map((tenure) => tenure.whenFree())).then(finish);
-      });
+      if (hook !== undefined) this.#setWaiting(call, rest.filter(isNeeded));
+      const ended = hook?.isRunning === true ? hook.ended : Promise.all(listHeld().map((tenure) => tenure.whenFree()));
+      await this.#pause(giveUpAt, ended, signal);
       this.#setWaiting(call, undefined);
       if (!mustWait()) break;
       if (node.now() >= warnAt) {
@@ -416,6 +421,45 @@ export class Ownerships implements HostedOwnerships {
       if (isFirst || free.length > 0) call.releaseExcept?.(rest.map(({ shard }) => shard));
     }
     return rest;
+  }
+
+  /** Returns true if a hold or a routed request may still change the application's data for this shard. */
+  isInUse(slot: OwnedSlot): boolean {
+    return this.#listHeld(slot).some(({ hasExplicitHold }) => hasExplicitHold);
+  }
+
+  /**
+   * Yields these shards of a release in groups, as they stop being in use. After {@link HOOK_WAIT_MS}, it yields
+   * the rest. It omits the shards that are served again, because the release was canceled.
+   */
+  async *whenUnused<Slot extends OwnedSlot>(call: ReleaseCall, slots: readonly Slot[]): AsyncGenerator<Slot[]> {
+    const now = (): number => this.#host?.node.now() ?? call.deadlineMs;
+    const giveUpAt = now() + Math.min(HOOK_WAIT_MS, (call.deadlineMs - now()) / 4);
+    for (let rest = slots; rest.length > 0;) {
+      const held = rest.flatMap((slot) => this.#listHeld(slot));
+      await this.#pause(giveUpAt, Promise.all(held.map((tenure) => tenure.whenFree())));
+      const released = rest.filter(({ shard, epoch }) => this.#host?.servedEpoch(shard) !== epoch);
+      const { due = [], later = [] } = Object.groupBy(released, (slot) =>
+        now() < giveUpAt && this.isInUse(slot) ? 'later' : 'due',
+      );
+      rest = later;
+      if (due.length > 0) yield due;
+    }
+  }
+
+  /** Waits for one interval, but no longer than until `limit`, or until `ended` resolves or the signal is aborted. */
+  #pause(limit: number, ended: Promise<unknown>, signal?: AbortSignal): Promise<void> {
+    const node = this.#host?.node;
+    return new Promise((resolve) => {
+      const finish = (): void => {
+        timer.cancel();
+        signal?.removeEventListener('abort', finish);
+        resolve();
+      };
+      const timer = timersOf(node).after(Math.max(1, Math.min(PART_INTERVAL_MS, limit - (node?.now() ?? 0))), finish);
+      signal?.addEventListener('abort', finish);
+      void ended.then(finish);
+    });
   }
 
   /** A node that has missed a release may already serve the shard again. The release must not wait for those holds. */
@@ -434,6 +478,10 @@ export class Ownerships implements HostedOwnerships {
       `a hold or a routed request is delaying the release of shard ${shards.slice(0, SHARDS_NAMED_MAX).join(', ')}${more}, ` +
       `which nobody serves for up to ${Math.ceil(leftMs / 1_000)} s more. An ownership's signal is aborted only after ` +
       'its holds have ended. For work that must stop when a release begins, use runTasks() from funknode/tasks.';
+    this.warn(text);
+  }
+
+  warn(text: string): void {
     if (this.#observer.warn === undefined) emitWarning(text);
     else this.#observer.warn(text);
   }
@@ -443,18 +491,26 @@ export class Ownerships implements HostedOwnerships {
     if (!this.#isIdle()) this.#end(shards, new OwnershipEndedError('released'));
   }
 
-  /** Calls `onRelease`, and records that it is running. */
-  async release<Result>(call: ReleaseCall, hook: () => Promise<Result>): Promise<Result> {
+  /** Records the start of a release that has a hook, and runs `first`, which calls it for the shards that are not in use. */
+  async release(call: ReleaseCall, first: () => Promise<void>): Promise<void> {
     const { shards, version, deadlineMs, signal } = call;
     const isAwaited = version !== NO_INDEX && !signal.aborted;
     if (isAwaited) this.#hookRelease = { call, acceptsCallsUntil: this.#lastCallAt(deadlineMs), waiting: undefined };
     this.#setWaiting(call, shards);
+    try {
+      await first();
+    } finally {
+      this.#setWaiting(call, undefined);
+    }
+  }
+
+  /** Calls `onRelease`, and records that it is running. */
+  async runHook(shards: readonly OwnedSlot[], hook: () => Promise<void>): Promise<void> {
     this.#countHooks(shards, 1);
     try {
-      return await hook();
+      await hook();
     } finally {
       this.#countHooks(shards, -1);
-      this.#setWaiting(call, undefined);
     }
   }
 

@@ -49,6 +49,6 @@ it('does not let the release of an earlier ownership wait for holds on the curre
   const shards = [{ shard: SHARD, epoch: 5 as LogIndex, to: undefined }];
   const releaseExcept = (): void => assert.fail('the release is waiting');
   const call = { version: 0 as LogIndex, layout: { shardCount: 1 }, shards, deadlineMs: 30_000, releaseExcept };
-  ownerships.onReleased(await ownerships.whenFree({ ...call, signal: new AbortController().signal }, new Set()));
+  ownerships.onReleased(await ownerships.whenFree({ ...call, signal: new AbortController().signal }));
   assert.equal(ownerships.isExclusive(ownership), true);
 });
