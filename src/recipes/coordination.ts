@@ -147,7 +147,7 @@ export class Coordination implements AsyncDisposable {
     this.#context = context;
   }
 
-  /** Acquires an exclusive lock. Resolves once the lock has been acquired. */
+  /** Acquires an exclusive lock, which also excludes `readLock` and `writeLock`. Resolves once it has been acquired. */
   lock(name: string, options?: WaitOptions): Promise<Hold> {
     return this.#context.guardWait(lock(this.#context, name, options), options);
   }

@@ -4,13 +4,10 @@ import type { Hold } from '../hold.ts';
 import { takeTurn } from './wait-queue.ts';
 import type { WaitOptions } from '../waiting.ts';
 
-/** An exclusive lock, which has one holder at a time. */
+/** An exclusive lock, which has one holder at a time. It also excludes the readers and writers of the same name. */
 export function lock(context: Context, name: string, options?: WaitOptions): Promise<Hold> {
-  return takeTurn(
-    context,
-    { what: `lock ${name}`, name, keyPrefix: context.keyPrefix('lock', name), value: context.me },
-    options,
-  );
+  const prefixes = { keyPrefix: context.keyPrefix('lock', name), sibling: context.keyPrefix('read-write-lock', name) };
+  return takeTurn(context, { what: `lock ${name}`, name, ...prefixes, value: context.me }, options);
 }
 
 /** A semaphore, which has at most `permits` holders at a time. */
@@ -24,12 +21,24 @@ export function semaphore(context: Context, name: string, permits: number, optio
 
 export function readLock(context: Context, name: string, options?: WaitOptions): Promise<Hold> {
   const all = context.keyPrefix('read-write-lock', name);
-  const waiter = { keyPrefix: `${all}read/`, before: `${all}write/`, resource: all, value: context.me };
+  const waiter = {
+    keyPrefix: `${all}read/`,
+    before: `${all}write/`,
+    resource: all,
+    sibling: context.keyPrefix('lock', name),
+    value: context.me,
+  };
   return takeTurn(context, { what: `read lock ${name}`, name, ...waiter }, options);
 }
 
 export function writeLock(context: Context, name: string, options?: WaitOptions): Promise<Hold> {
   const all = context.keyPrefix('read-write-lock', name);
-  const waiter = { keyPrefix: `${all}write/`, before: all, resource: all, value: context.me };
+  const waiter = {
+    keyPrefix: `${all}write/`,
+    before: all,
+    resource: all,
+    sibling: context.keyPrefix('lock', name),
+    value: context.me,
+  };
   return takeTurn(context, { what: `write lock ${name}`, name, ...waiter }, options);
 }

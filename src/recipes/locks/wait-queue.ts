@@ -31,6 +31,8 @@ export interface Waiter {
   readonly before?: string;
   /** The prefix of all waiters' keys. Default: `keyPrefix`. */
   readonly resource?: string;
+  /** The prefix of another wait queue for the same resource. This waiter also waits for the older keys in it. */
+  readonly sibling?: string;
   /** The number of waiters that may proceed at the same time. Default: 1. */
   readonly permits?: number;
   /** The value that identifies this waiter to the others. */
@@ -52,13 +54,16 @@ export async function takeTurn(
   waiting: Waiting = new Waiting(context, options),
 ): Promise<Hold> {
   for (;;) {
-    const { hold, isFirst } = await joinWaitQueue(context, waiter, waiting);
+    const joined = await joinWaitQueue(context, waiter, waiting);
+    const { hold, isFirst, sibling } = joined;
     try {
-      if (isFirst === true || (await waitForTurn(context, waiter, { hold, isFirst }, waiting))) {
+      const isTurn = isFirst === true || (await waitForTurn(context, waiter, joined, waiting));
+      if (isTurn && (sibling === undefined || (await waitForOlderKeys(sibling, hold, waiter.what, waiting)))) {
         if (hold.held()) return hold;
         throw toLostError(hold);
       }
-      const holder = await waiting.bound(waiter.what, HOLDERS.get(context, waiter.before ?? waiter.keyPrefix));
+      const blocking = (isTurn ? sibling : waiter.before) ?? waiter.keyPrefix;
+      const holder = await waiting.bound(waiter.what, HOLDERS.get(context, blocking));
       throw new TimedOutError(`${waiter.what} ${holder}`);
     } catch (error) {
       await waiting.cleanUp(hold.release());
@@ -72,6 +77,8 @@ interface Joined {
   readonly hold: Hold;
   /** Whether it was this waiter's turn when its key was created, or undefined if that is unknown. */
   readonly isFirst: boolean | undefined;
+  /** The waiter's `sibling`, unless that is known to have been empty. */
+  readonly sibling: string | undefined;
 }
 
 /** Resolves when this waiter's key has been created at the back of the queue. A key that comes too late is removed. */
@@ -86,7 +93,9 @@ export function joinWaitQueue(context: Context, waiter: Waiter, waiting: Waiting
 }
 
 async function join(context: Context, waiter: Waiter, caller: Caller | undefined): Promise<Joined> {
-  const { name, keyPrefix, value, before = keyPrefix, resource = keyPrefix, permits = 1, alsoRead } = waiter;
+  const { name, keyPrefix, value, before = keyPrefix, resource = keyPrefix, permits = 1, sibling, alsoRead } = waiter;
+  // Waiters for the same resource have the same subject, so that each gets its own revision.
+  const subject = sibling === undefined ? resource : name;
   for (;;) {
     const session = await context.session();
     const number = session.takeNumber();
@@ -95,10 +104,10 @@ async function join(context: Context, waiter: Waiter, caller: Caller | undefined
     const others = LOCAL_WAITERS.find(context, resource);
     const listing = others?.listingForJoin();
     if (listing !== undefined) operations.push(listing);
+    const siblingAt = sibling === undefined ? -1 : operations.push(counting(sibling)) - 1;
     if (alsoRead !== undefined) operations.push(getting(alsoRead.key));
     try {
-      // Waiters for the same resource have the same subject, so that each gets its own revision.
-      const { revision, results } = await session.write({ compares: [], operations, subject: resource, caller });
+      const { revision, results } = await session.write({ compares: [], operations, subject, caller });
       const [ahead, , keys] = results;
       if (listing !== undefined) others?.onJoined(keys, revision);
       const onRemoved = (): void => session.giveNumber(number);
@@ -106,7 +115,8 @@ async function join(context: Context, waiter: Waiter, caller: Caller | undefined
       const isFirst = ahead?.kind === 'range' ? ahead.count < permits : undefined;
       if (isFirst === true && alsoRead !== undefined)
         alsoRead.onRead(firstIn(results[operations.length - 1]), revision);
-      return { hold, isFirst };
+      const siblings = results[siblingAt];
+      return { hold, isFirst, sibling: siblings?.kind === 'range' && siblings.count === 0 ? undefined : sibling };
     } catch (error) {
       // Retry if the session was lost, because any key that was created is deleted with the lease.
       if (!session.signal.aborted || context.closed.aborted) throw error;
@@ -133,8 +143,22 @@ async function waitForTurn(context: Context, waiter: Waiter, joined: Joined, wai
   );
 }
 
+/** Waits until the prefix has no key that is older than this waiter's. Resolves with false on timeout. */
+async function waitForOlderKeys(prefix: string, hold: Hold, what: string, waiting: Waiting): Promise<boolean> {
+  for (;;) {
+    const { kvs, revision } = await waiting.read(what, oldestIn(prefix));
+    const [oldest] = kvs;
+    if (oldest === undefined || oldest.createRevision > hold.token) return true;
+    const deletion = { ...reading(decodeText(oldest.key)), after: revision, without: 'put' } as const;
+    if (!(await waiting.event(deletion, hold.signal))) return false;
+  }
+}
+
+function oldestIn(prefix: string): ReturnType<typeof reading> {
+  return reading({ prefix }, { target: 'createRevision', order: 'ascend', limit: 1 });
+}
+
 async function describeHolder({ store }: Context, prefix: string): Promise<string> {
-  const oldest = reading({ prefix }, { target: 'createRevision', order: 'ascend', limit: 1 });
-  const [holder] = (await store.read(oldest)).kvs;
+  const [holder] = (await store.read(oldestIn(prefix))).kvs;
   return holder === undefined ? 'did not become available in time' : `is held by ${toKvEntry(holder).text}`;
 }
