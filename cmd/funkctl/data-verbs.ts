@@ -1,7 +1,7 @@
 /** Declares the commands that `funkctl --help` lists under "Data and shards", in that order. */
 import { type Command, Option } from 'commander';
 import type { EntityFlags } from './commands/entities.ts';
-import type { CasFlags, GetFlags } from './commands/kv.ts';
+import type { CasFlags, DeleteFlags, GetFlags } from './commands/kv.ts';
 import type { FailedFlags } from './commands/queues.ts';
 import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shards.ts';
 import type { TaskListFlags } from './commands/tasks.ts';
@@ -42,7 +42,8 @@ function addKvVerbs(funkctl: Command): void {
   const kv = verb(funkctl, 'kv', "read and write the cluster's key-value store").summary(
     'read and write the key-value store',
   );
-  verb(kv, 'get', 'print the value of a key')
+  verb(kv, 'get', 'print the value of a key; a file or pipe gets a multiline or binary value unchanged')
+    .summary('print the value of a key')
     .argument('<key>')
     .option('--prefix', 'print all keys with this prefix and their values, one per line')
     .option('--keys-only', 'omit the values')
@@ -73,7 +74,8 @@ function addKvVerbs(funkctl: Command): void {
     .aliases(['delete', 'rm'])
     .argument('<key>')
     .option('--prefix', 'delete all keys with this prefix')
-    .action(async (key: string, flags: GetFlags, command) => {
+    .option('--all', 'allow an empty prefix, which deletes every key')
+    .action(async (key: string, flags: DeleteFlags, command) => {
       const { deleteKeys } = await import('./commands/kv.ts');
       await deleteKeys(key, flags, globals(command));
     });

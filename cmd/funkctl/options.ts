@@ -51,9 +51,10 @@ export function parseSwitch(text: string): boolean {
  * Normalizes `--zeroconf`, whose value is optional. The next argument is treated as its value only if it is a boolean.
  */
 export function normalizeSwitches(args: readonly string[]): string[] {
+  const end = args.includes('--') ? args.indexOf('--') : args.length;
   return args.map((arg, at) => {
     const name = /^(-z|--zeroconf|--zero-conf)(?:=(.*))?$/.exec(arg);
-    if (name === null) return arg;
+    if (name === null || at > end) return arg;
     if (name[2] !== undefined) return `--zeroconf=${name[2]}`;
     return /^(?:true|false|[01]|yes|no|on|off)$/i.test(args[at + 1] ?? '') ? '--zeroconf' : '--zeroconf=true';
   });

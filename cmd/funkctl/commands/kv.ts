@@ -2,6 +2,7 @@
  * `funkctl kv`: reads and writes the key-value store. Values are printed as text, and `--json` also includes them in
  * base64.
  */
+import { isUtf8 } from 'node:buffer';
 import { connectKv, type KeyValue, type KvClient, type KvKeys } from '../../../src/client.ts';
 import { withReplica } from '../any-node.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
@@ -15,6 +16,11 @@ export interface GetFlags {
   readonly keysOnly?: boolean;
   readonly limit?: number;
   readonly stale?: boolean;
+}
+
+export interface DeleteFlags {
+  readonly prefix?: boolean;
+  readonly all?: boolean;
 }
 
 export interface CasFlags {
@@ -36,11 +42,18 @@ export async function getKeys(key: string, flags: GetFlags, options: GlobalOptio
   if (kvs.length === 0 && flags.prefix !== true)
     throw new ExitError(EXIT_REFUSED, `key ${printable(key)} does not exist`);
   for (const kv of kvs) {
-    if (flags.prefix !== true) printLine(printable(decodeText(kv.value)));
+    if (flags.prefix !== true) printValue(kv.value);
     else if (flags.keysOnly === true) printLine(printable(decodeText(kv.key)));
     else printLine(`${printable(decodeText(kv.key))} ${printable(decodeText(kv.value))}`);
   }
   if (more) printNotice(`${kvs.length} of ${count} keys`);
+}
+
+/** A value that is not one line of text reaches a file or a pipe unchanged, because escaping would corrupt it. */
+function printValue(value: Uint8Array): void {
+  const text = decodeText(value);
+  if (process.stdout.isTTY || (isUtf8(value) && printable(text) === text)) printLine(text);
+  else process.stdout.write(value);
 }
 
 export async function putKey(key: string, value: string, options: GlobalOptions): Promise<void> {
@@ -49,7 +62,13 @@ export async function putKey(key: string, value: string, options: GlobalOptions)
   printLine(`Revision ${revision}`);
 }
 
-export async function deleteKeys(key: string, { prefix }: GetFlags, options: GlobalOptions): Promise<void> {
+export async function deleteKeys(key: string, { prefix, all }: DeleteFlags, options: GlobalOptions): Promise<void> {
+  // An unset shell variable gives an empty prefix.
+  if (key === '' && prefix === true && all !== true)
+    throw new ExitError(
+      EXIT_USAGE,
+      'the prefix is empty, which deletes every key, including those of tasks, queues and entities: add --all to do that',
+    );
   const { revision, deleted } = await withKv(options, (kv, call) => kv.delete(selectKeys(key, prefix), call));
   if (options.json) return printJson({ revision, deleted });
   printLine(`${deleted} deleted`);

@@ -1,6 +1,8 @@
 /** Tests funk.v1.Kv and `funkctl kv` over real connections to servers that have their own store. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { buffer } from 'node:stream/consumers';
 import { after, before, describe, it } from 'node:test';
 import { Client, credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { utf8 } from '../../../src/base/bytes.ts';
@@ -11,7 +13,7 @@ import { loadProtos } from '../../../src/api/management/protos.ts';
 import { FUNK_CODE_KEY } from '../../../src/api/management/status.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { serve, type ServedNode } from './cluster-of-two.ts';
-import { runHosted, run } from '../../cmd/funkctl-program.ts';
+import { runHosted, run, start } from '../../cmd/funkctl-program.ts';
 import type { Ended } from '../../tools/hosted-program.ts';
 
 const NOTHING = new Uint8Array();
@@ -130,6 +132,26 @@ describe('funk.v1.Kv', () => {
       const gone = await askHosted('kv', 'get', 'cfg/a');
       assert.deepEqual([gone.code, gone.out], [1, '']);
       assert.equal((await askHosted('kv', 'cas', 'cfg/b', '2')).code, 2);
+    });
+
+    it('writes a multiline or binary value to a pipe unchanged, and stores what follows -- unchanged', async () => {
+      for (const value of [Buffer.from('-----BEGIN\r\nabc\n'), Buffer.from([0xff, 0x41, 0xfe])]) {
+        const put = start(['-e', node.address, 'kv', 'put', 'file', '-']);
+        put.stdin.end(value);
+        await once(put, 'close');
+        assert.deepEqual(await buffer(start(['-e', node.address, 'kv', 'get', 'file']).stdout), value);
+      }
+      await askHosted('kv', 'put', '--', 'file', '-z');
+      assert.equal((await askHosted('kv', 'get', 'file')).out, '-z\n');
+    });
+
+    it('deletes by an empty prefix only with --all', async () => {
+      await askHosted('kv', 'put', 'kept', '1');
+      const refused = await askHosted('kv', 'del', '', '--prefix');
+      assert.deepEqual([refused.code, /add --all/.test(refused.err)], [2, true]);
+      assert.equal((await askHosted('kv', 'get', 'kept')).out, '1\n');
+      assert.equal((await askHosted('kv', 'del', '', '--prefix', '--all')).code, 0);
+      assert.equal((await askHosted('kv', 'list')).out, '');
     });
 
     it('lists keys, and accepts set, delete and rm as aliases', async () => {
