@@ -20,8 +20,6 @@ const RETRY_MS = 2_000;
  */
 const PERMANENT_ERROR_CODES: readonly unknown[] = ['FUNK_TOO_LARGE', 'FUNK_INVALID_KV_REQUEST', 'FUNK_STORE_FULL'];
 const NAME_CHARS_LOGGED = 200;
-/** The default mode for new files, which lets the umask determine the permissions. */
-const DUMP_MODE = 0o666;
 
 export interface ObjectTask {
   /** Each object's JSON, keyed by name. */
@@ -108,7 +106,7 @@ async function readDump({ kv }: KvNode, signal: AbortSignal): Promise<{ text: st
 
 /** Writes the dump and keeps the previous one next to it, as Easegress does. */
 async function writeDump(directory: string, path: string, text: string): Promise<void> {
-  const options = { mode: DUMP_MODE, isShared: true };
+  const options = { isShared: true };
   makeDirectoryDurablySync(directory);
   const former = await readFile(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;

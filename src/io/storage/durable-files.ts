@@ -22,8 +22,6 @@ const DIRECTORY_MODE = 0o700;
 const CANNOT_SYNC: readonly string[] = ['EACCES', 'EINVAL'];
 
 export interface DurableWriteOptions {
-  /** The file mode. Default: 0o600. */
-  readonly mode?: number;
   /** Whether other processes may write the file concurrently. If so, the temporary file gets a unique name. */
   readonly isShared?: boolean;
 }
@@ -33,7 +31,7 @@ export function writeDurablySync(path: string, content: string | Uint8Array, opt
   const temporary = temporaryPath(path, options);
   // The mode applies only to a new file, and `wx` does not follow a symbolic link.
   fs.rmSync(temporary, { force: true });
-  const fd = fs.openSync(temporary, 'wx', options.mode ?? FILE_MODE);
+  const fd = fs.openSync(temporary, 'wx', FILE_MODE);
   try {
     try {
       fs.writeFileSync(fd, content);
@@ -57,7 +55,7 @@ export async function writeDurably(
 ): Promise<void> {
   const temporary = temporaryPath(path, options);
   await rm(temporary, { force: true });
-  const file = await open(temporary, 'wx', options.mode ?? FILE_MODE);
+  const file = await open(temporary, 'wx', FILE_MODE);
   try {
     try {
       await file.writeFile(content);

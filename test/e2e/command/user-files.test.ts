@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { runProgram, skipWithout } from '../../peers/peer.ts';
@@ -100,6 +100,7 @@ it('objects are stored exactly, and a rejected object blocks neither the others 
     await node.waitFor(String(text), ({ fields }) => text.test(String(fields['msg'])));
   rmdirSync(dump);
   await until('the dump', () => existsSync(dump) || 'missing', E2E_TIMEOUT_MS);
+  assert.equal(statSync(dump).mode & 0o077, 0);
   assert.deepEqual(JSON.parse(readFileSync(dump, 'utf8')), {
     exact: '{"name":"exact","id":9007199254740993,"base":{"a":1},"merged":{"a":1,"b":2}}',
   });
