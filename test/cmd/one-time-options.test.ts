@@ -58,6 +58,14 @@ describe('--force-new-cluster', () => {
     assert.match(await refusal(force({ role: 'non-voter', join: 'a' })), /this node is a non-voter/);
   });
 
+  it('is refused the second time with a standalone etcd, which may have been restored again', async () => {
+    const dataDir = join(root, 'forced-etcd');
+    mkdirSync(dataDir);
+    writeFileSync(join(dataDir, 'FORCED'), '');
+    const refused = await refusal(force({ dataDir, etcdEndpoints: 'http://127.0.0.1:1' }));
+    assert.match(refused, /already been applied: remove it, or delete .*FORCED if etcd has been restored again/);
+  });
+
   it('has no effect the second time, or on an empty directory', async () => {
     const folder = join(root, 'forced');
     mkdirSync(folder);

@@ -35,6 +35,11 @@ export async function forceOnce(config: NodeConfig, floor?: string): Promise<voi
         : `force-new-cluster: only a voter has data to recover from, and this node is a ${config.kind}`,
     ]);
   const done = join(dataDir, DONE_FILE);
+  // A node cannot tell whether etcd has been restored again, in which case it would reissue fencing tokens.
+  if (existsSync(done) && etcd !== undefined)
+    throw new ConfigError([
+      `force-new-cluster: this option has already been applied: remove it, or delete ${done} if etcd has been restored again`,
+    ]);
   if (existsSync(done)) {
     say(`this option has already been applied (see ${done}) and is being ignored: remove it`);
     return;
