@@ -96,12 +96,13 @@ describe('a default port that another program has', { skip: skipWithoutNamespace
     for (const at of [1, 2]) {
       shell(lan, at, `nft 'table ip host { chain c { type filter hook input priority 0; ${rules}; }; }'`);
       await logs(lan.spawn(at, ['-e', `net.createServer().listen(7946, () => console.log('bound'))`]), /bound/);
-      nodes.push(await lan.serve(at));
+      nodes.push(at === 1 ? await lan.serve(at) : lan.start(at));
     }
     for (const node of nodes) {
-      assert.match(node.output, /in use by another program or node, so serf has \d+ instead of 7946:/);
       await logs(node, /but cannot reach it \(another program may have its default gossip port, 7946\)/);
+      assert.match(node.output, /in use by another program or node, so serf has \d+ instead of 7946:/);
     }
+    await logs(nodes[1] ?? assert.fail(), /timed out; a firewall .* does not create a second cluster/);
   });
 
   itInSoak('is no cause for a warning if that program is another node', async () => {
