@@ -46,6 +46,25 @@ describe('a standalone etcd', { skip: skipWithout('etcd') || skipWithout('etcdct
     assert.equal((await funkctl(late, 'kv', 'get', 'last', '--stale')).stdout, 'value\n');
   });
 
+  it("keeps another program's history, and is reported until somebody compacts it", async (t) => {
+    await using scratch = new Scratch();
+    await using etcd = await EtcdMembers.start(scratch.directory, 1);
+    for (const value of ['old', 'new']) await etcd.ask('put', 'other', value);
+    const args = [...ARGS, '--etcd-endpoints', etcd.urls.join()];
+    const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args });
+    await node.waitForState('Operational');
+    await using kv = connectKv(await node.endpoint(MANAGEMENT));
+    const isReported = async (): Promise<boolean> =>
+      (await funkctl(node, 'check')).stdout.includes('--auto-compaction-retention');
+    await putMany(kv, 800, 100 * 1024);
+    assert.equal(await etcd.ask('get', 'other', '--rev=2', '--print-value-only'), 'old\n');
+    await until('the history is reported', isReported, E2E_TIMEOUT_MS);
+    const { dbSize, header } = await statusOf(etcd);
+    t.diagnostic(`reported at ${Math.round(dbSize / MIB)} MiB`);
+    await etcd.ask('compact', `${header.revision}`);
+    await until('the report ends', async () => !(await isReported()), E2E_TIMEOUT_MS);
+  });
+
   it('is reported as full, with a leader and without one, until its alarm is disarmed', async () => {
     await using scratch = new Scratch();
     await using etcd = await EtcdMembers.start(scratch.directory, 1, undefined, [`--quota-backend-bytes=${MIB}`]);

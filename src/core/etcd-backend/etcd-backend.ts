@@ -35,6 +35,7 @@ import { ETCD_COMMAND_BYTES_MAX, LogWriter } from './log-writer.ts';
 import type { EtcdResponse, EtcdInput, EtcdKeyValue, EtcdLogEffect } from './messages.ts';
 import { OwnAddress } from './own-address.ts';
 import { EtcdRequests } from './etcd-requests.ts';
+import { HistoryKeeper } from './history-keeper.ts';
 import { LeaderAddress } from './leader-address.ts';
 import { LeaderElection } from './leader-election.ts';
 
@@ -64,6 +65,7 @@ interface Transfer {
 interface Leadership {
   readonly term: Term;
   readonly writer: LogWriter;
+  readonly history: HistoryKeeper;
   readonly noopIndex: LogIndex;
   isReady: boolean;
 }
@@ -219,6 +221,7 @@ export class EtcdLog implements RaftStatusView {
       proposalsRefused,
       logBytes: 0,
       lag: {},
+      isEtcdUncompacted: this.#leadership?.history.isTooLong === true,
     };
   }
 
@@ -277,6 +280,7 @@ export class EtcdLog implements RaftStatusView {
       this.#stepDown('this node is no longer allowed to be the leader', now, effects);
     this.#election.tick(now, effects);
     this.#leadership?.writer.tick(now, effects);
+    this.#leadership?.history.tick(now, effects);
     this.#isReachable = now - this.#requests.heardAt <= this.#silentMs;
     this.#settleLeader(effects);
     this.#leaderAddress.tick(this.#leader === this.#self ? undefined : this.#leader, now, effects);
@@ -293,6 +297,7 @@ export class EtcdLog implements RaftStatusView {
       this.#election.nextDeadline(),
       this.#leadership === undefined ? Number.POSITIVE_INFINITY : this.#election.until,
       this.#leadership?.writer.nextDeadline() ?? Number.POSITIVE_INFINITY,
+      this.#leadership?.history.nextDeadline() ?? Number.POSITIVE_INFINITY,
       this.#transfers[0]?.deadline ?? Number.POSITIVE_INFINITY,
       silence,
     );
@@ -310,7 +315,8 @@ export class EtcdLog implements RaftStatusView {
   /** Writes a state image to etcd and deletes the entries before it. Requires {@link takesImage} to be true. */
   keepImage(meta: SnapshotMeta, bytes: Uint8Array, now: MonotonicMs): void {
     assert(this.takesImage, 'a leader must write only one image at a time');
-    this.#leadership?.writer.keepImage(meta, bytes, this.#tail.imageRevision, now);
+    const { imageRevision: replaces, bytesSinceImage } = this.#tail;
+    this.#leadership?.writer.keepImage(meta, bytes, { replaces, bytes: bytesSinceImage + bytes.length }, now);
   }
 
   // LogTail callbacks
@@ -383,11 +389,13 @@ export class EtcdLog implements RaftStatusView {
       return;
     }
     const creates = creation === undefined ? undefined : (this.#clusterId ?? creation.clusterId);
+    const history = new HistoryKeeper(term, this.#layout, this.#requests);
     const writer = new LogWriter(
       { term, lastIndex, creates },
       {
         layout: this.#layout,
         requests: this.#requests,
+        history,
         onDeposed: (at, out) => this.#stepDown('another node is the leader', at, out),
       },
     );
@@ -395,7 +403,7 @@ export class EtcdLog implements RaftStatusView {
     if (creation !== undefined) writer.append('command', creation.command, undefined, now);
     writer.append('noop', new Uint8Array(0), undefined, now);
     const noopIndex = writer.lastIndex;
-    this.#leadership = { term, writer, noopIndex, isReady: false };
+    this.#leadership = { term, writer, history, noopIndex, isReady: false };
     effects.push(
       { kind: 'notify', event: { kind: 'roleChanged', role: 'leader', term } },
       {
@@ -478,6 +486,7 @@ export class EtcdLog implements RaftStatusView {
     this.#leadership = undefined;
     this.#abandonedTerm = leadership.term;
     this.#counters.stepDowns += 1;
+    leadership.history.end();
     for (const { requestId, mayBeWritten } of leadership.writer.end()) {
       if (mayBeWritten) this.#reply(requestId, { kind: 'unknown', reason }, effects);
       else this.#refuse(requestId, 'NOT_LEADER', reason, effects);

@@ -9,6 +9,7 @@
  * log/<index>             an entry's term, kind and data
  * pieces/<index>/<piece>  the bytes of an image, in pieces (not watched)
  * nodes/<id>              the gossip address of the node with that ID (not watched)
+ * uncompacted             the bytes that the leaders have written since etcd was last compacted (not watched)
  * ```
  *
  * The term is the revision at which the leadership key was created. A node watches `head` and `log` together, because
@@ -44,6 +45,9 @@ export class KeyLayout {
   readonly cluster: string;
   readonly leader: string;
   readonly end: string;
+  readonly history: string;
+  /** All of etcd's keys that are not under the prefix. */
+  readonly outside: readonly KeyRange[];
   /** The range that a node watches, which covers `head` and `log`. */
   readonly replicated: KeyRange;
   readonly head: KeyRange;
@@ -57,6 +61,12 @@ export class KeyLayout {
     this.cluster = `${prefix}/head/cluster`;
     this.end = `${prefix}/head/end`;
     this.leader = `${prefix}/head/seat`;
+    this.history = `${prefix}/uncompacted`;
+    const own = prefixRange(`${prefix}/`);
+    this.outside = [
+      { from: '\0', to: own.from },
+      { from: own.to, to: '\0' },
+    ];
     this.#images = `${prefix}/head/image/`;
     this.#log = `${prefix}/log/`;
     this.#pieces = `${prefix}/pieces/`;

@@ -28,6 +28,8 @@ const SMALL_PAGE_BYTES: number = 1024 * 1024;
 const PIECES_PER_PAGE = 2;
 /** The interval between polls of `head`, which detect a silently broken watch and an unreachable etcd. */
 const POLL_MS = 1_000;
+/** etcd also stores each entry's key, the deletion of that key, and a new value of `head/end`. */
+const ENTRY_OVERHEAD_BYTES = 300;
 
 export interface TailHost {
   onCluster(clusterId: ClusterId, effects: EtcdLogEffect[]): void;
@@ -59,6 +61,7 @@ export class LogTail {
   #lastTerm: Term = NO_TERM;
   #imageIndex: LogIndex = NO_INDEX;
   #imageRevision = 0;
+  #bytesSinceImage = 0;
   #hasCluster = false;
   #leader: EtcdKeyValue | undefined;
   /** The revision of the last change to the leadership key that has been read. */
@@ -92,6 +95,11 @@ export class LogTail {
   /** The revision at which the current image was completed, or 0 if there is none. */
   get imageRevision(): number {
     return this.#imageRevision;
+  }
+
+  /** An estimate of the space that the entries since the current image take in etcd's history. */
+  get bytesSinceImage(): number {
+    return this.#bytesSinceImage;
   }
 
   nextDeadline(): MonotonicMs {
@@ -246,6 +254,7 @@ export class LogTail {
     if (image !== undefined && image > this.#imageIndex) {
       this.#imageIndex = image;
       this.#imageRevision = kv.modRevision;
+      this.#bytesSinceImage = 0;
       effects.push({ kind: 'imageKept', index: image });
     }
     const index = this.#layout.indexOf(kv.key);
@@ -265,6 +274,7 @@ export class LogTail {
   #report(entries: readonly Entry[], now: MonotonicMs, effects: EtcdLogEffect[]): void {
     const last = entries.at(-1);
     if (last === undefined) return;
+    for (const { data } of entries) this.#bytesSinceImage += data.length + ENTRY_OVERHEAD_BYTES;
     this.#lastIndex = last.index;
     this.#lastTerm = last.term;
     this.#host.onEntries(entries, now, effects);

@@ -21,6 +21,7 @@ import {
 } from './key-layout.ts';
 import type { EtcdResponse, EtcdGuard, EtcdLogEffect, EtcdPut, EtcdRequest, KeyRange } from './messages.ts';
 import type { EtcdRequests } from './etcd-requests.ts';
+import type { HistoryKeeper, WrittenImage } from './history-keeper.ts';
 
 /** etcd accepts 128 operations and 1.5 MiB per transaction. */
 const BATCH_ENTRIES = 100;
@@ -42,8 +43,7 @@ interface PendingImage {
   readonly meta: SnapshotMeta;
   readonly header: ImageHeader;
   readonly pieces: readonly Uint8Array[];
-  /** The revision of the image that this one replaces, or 0. */
-  readonly replaces: number;
+  readonly history: Omit<WrittenImage, 'revision'>;
   written: number;
 }
 
@@ -58,6 +58,7 @@ export class LogWriter {
   readonly #term: Term;
   readonly #layout: KeyLayout;
   readonly #requests: EtcdRequests;
+  readonly #history: HistoryKeeper;
   /** Called when the leadership key has been deleted or belongs to another node. */
   readonly #onDeposed: (now: MonotonicMs, effects: EtcdLogEffect[]) => void;
   #pending: Pending[] = [];
@@ -81,6 +82,7 @@ export class LogWriter {
     parts: {
       readonly layout: KeyLayout;
       readonly requests: EtcdRequests;
+      readonly history: HistoryKeeper;
       readonly onDeposed: (now: MonotonicMs, effects: EtcdLogEffect[]) => void;
     },
   ) {
@@ -92,6 +94,7 @@ export class LogWriter {
     this.#newClusterId = creates;
     this.#layout = parts.layout;
     this.#requests = parts.requests;
+    this.#history = parts.history;
     this.#onDeposed = parts.onDeposed;
   }
 
@@ -146,12 +149,12 @@ export class LogWriter {
   }
 
   /** Writes a state image, and then deletes the entries that it includes. Only one image is written at a time. */
-  keepImage(meta: SnapshotMeta, bytes: Uint8Array, replaces: number, now: MonotonicMs): void {
+  keepImage(meta: SnapshotMeta, bytes: Uint8Array, history: PendingImage['history'], now: MonotonicMs): void {
     const pieces: Uint8Array[] = [];
     for (let at = 0; at < bytes.length; at += IMAGE_PIECE_BYTES)
       pieces.push(bytes.subarray(at, at + IMAGE_PIECE_BYTES));
     const header = { lastLog: meta.lastLog, pieces: pieces.length, crc: crc32c(bytes) };
-    this.#image = { meta, header, pieces, replaces, written: 0 };
+    this.#image = { meta, header, pieces, history, written: 0 };
     this.#imageAt = now;
   }
 
@@ -265,22 +268,14 @@ export class LogWriter {
     const deletes = [this.#layout.entriesBelow(index), ...this.#layout.imagesBelow(index)];
     this.#txn(
       { puts: [header], deletes },
-      (response, now, out) => {
-        if (response.kind === 'txn') this.#onImageWritten(image, out);
-        else this.#imageAt = now + retryMs(response);
+      (response, now) => {
+        if (response.kind === 'txn') {
+          this.#image = undefined;
+          this.#history.onImageWritten({ ...image.history, revision: response.revision }, now);
+        } else this.#imageAt = now + retryMs(response);
       },
       effects,
     );
-  }
-
-  /**
-   * Deleted keys free no space until etcd's history is compacted, which etcd never does by default. The history since the
-   * previous image remains for slow nodes and for other programs. A failure needs no retry, because either etcd has
-   * already compacted that far, or the next image makes up for it.
-   */
-  #onImageWritten({ replaces }: PendingImage, effects: EtcdLogEffect[]): void {
-    this.#image = undefined;
-    if (replaces > 0) this.#requests.send({ kind: 'compact', revision: replaces }, () => undefined, effects);
   }
 }
 

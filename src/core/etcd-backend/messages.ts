@@ -7,7 +7,7 @@ import type { ClusterId, LogIndex } from '../../model/ids.ts';
 import type { SnapshotMeta } from '../../model/cluster/log.ts';
 import type { RaftEffect } from '../raft/messages.ts';
 
-/** The keys from `from` (inclusive) to `to` (exclusive). */
+/** The keys from `from` (inclusive) to `to` (exclusive). As in etcd, a `to` of `\0` means that there is no end. */
 export interface KeyRange {
   readonly from: string;
   readonly to: string;

@@ -96,6 +96,8 @@ const NODE_LISTS = [
   'lastVoter',
   // From the leader: the nodes that have failed several times recently.
   'flapping',
+  // From the leader: itself, if its history is accumulating in a standalone etcd.
+  'uncompacted',
   // This node, if its recent syncs or commits were slow, or if many of its recent requests have failed.
   'slowDisk',
   'slowWrites',

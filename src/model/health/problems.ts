@@ -61,6 +61,7 @@ export type ProblemName =
   | 'StoreAlarm'
   | 'StoreNearlyFull'
   | 'HistoryNearlyFull'
+  | 'EtcdNotCompacted'
   | 'NodeTooSmall'
   | 'ZoneLossStopsCluster'
   | 'PlacementRuleUnmet'
@@ -413,6 +414,14 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     summary: 'The store uses more than 80% of its quota, mostly for history',
     ...HISTORY_REMEDY,
     alert: 'StoreNearlyFull',
+  },
+  EtcdNotCompacted: {
+    severity: 'warning',
+    check: 'store',
+    summary: 'The history in the standalone etcd keeps growing, and will fill it',
+    advice:
+      'The leader compacts only an etcd that has no other keys, and only if its user may read all keys and compact. ' +
+      "Set etcd's --auto-compaction-retention, or shorten it.",
   },
   NodeTooSmall: {
     severity: 'warning',

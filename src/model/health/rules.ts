@@ -65,6 +65,7 @@ export const NODE_PROBLEMS: readonly (readonly [field: NodeList, problem: Proble
   ['noEntities', 'DatabaseDown', (member) => isRunning(member) && member.isDatabaseDown],
   ['noEntities', 'OwnerWithoutEntities', (member) => isRunning(member) && !member.isDatabaseDown],
   ['small', 'NodeTooSmall'],
+  ['uncompacted', 'EtcdNotCompacted'],
   ['sameZone', 'ZoneLossStopsCluster'],
   ['flapping', 'NodeFlapping', ({ status }) => status !== 'left'],
   ['slowDisk', 'DiskSlow'],

@@ -110,6 +110,8 @@ export interface RaftStats {
   logBytes: number;
   /** On the leader, the number of entries that each voter or learner is missing, keyed by node ID. */
   lag: Record<string, number>;
+  /** On the leader, whether its history is accumulating in a standalone etcd because nobody compacts it. */
+  isEtcdUncompacted?: boolean;
 }
 
 /** Statistics for the key-value store, and for the key-value requests that this node handles. */

@@ -131,6 +131,7 @@ export class HealthObserver {
       otherClusters: this.#otherClusters(sample),
       stalled: isLeader ? this.#stalledVoters(sample) : [],
       responsive: responsive.map(({ name }) => name),
+      uncompacted: stats.raft?.isEtcdUncompacted === true ? [view.id] : [],
       small: isLeader ? smallNodes(sample) : [],
       noEntities: [
         ...peers.filter(lacksEntities).map(({ name }) => name),

@@ -182,6 +182,15 @@ function pair(): { readonly world: World; readonly leader: Node; readonly follow
   return { world, leader, follower };
 }
 
+function writeImage(world: World, leader: Node, mebibytes: number): void {
+  leader.propose('entry');
+  world.run(500);
+  const { commitIndex: index, term, configuration } = leader.log;
+  const meta = { clusterId: CLUSTER, lastLog: { index, term }, configuration, configurationIndex: 0 as LogIndex };
+  leader.log.keepImage(meta, new Uint8Array(mebibytes * 1024 * 1024), world.now);
+  world.run(1_000);
+}
+
 describe('a node that uses etcd for consensus', () => {
   it('does not trust a lease expiry reported by an etcd member that hung and is out of date', () => {
     const { world, leader } = pair();
@@ -281,6 +290,32 @@ describe('a node that uses etcd for consensus', () => {
     const [first = 0, second = 0, ...others] = compactions();
     // An entry, a piece and a header lie between two images.
     assert.deepEqual([second - first, others], [3, []]);
+  });
+
+  for (const key of ['/other', '/test-2/head/end', '/test0', 'zebra'])
+    it(`does not compact an etcd that has the key ${key}`, () => {
+      const { world, leader } = pair();
+      world.tamper({ puts: [{ key, value: utf8('1') }] });
+      for (let count = 0; count < 3; count++) writeImage(world, leader, 1);
+      assert.ok(!leader.effects.some((one) => one.kind === 'requestEtcd' && one.request.kind === 'compact'));
+    });
+
+  it('reports a history that nobody compacts, also after a change of leader, until somebody does', () => {
+    const { world, leader, follower } = pair();
+    world.etcd.compactsAtRandom = false;
+    world.tamper({ puts: [{ key: '/other', value: utf8('1') }] });
+    writeImage(world, leader, 33);
+    assert.equal(leader.log.stats.isEtcdUncompacted, false);
+    writeImage(world, leader, 33);
+    assert.equal(leader.log.stats.isEtcdUncompacted, true);
+    leader.isUp = false;
+    world.run(8_000);
+    assert.equal(follower.log.stats.isEtcdUncompacted, true);
+    world.etcd.compactNow();
+    world.run(11_000);
+    assert.equal(follower.log.stats.isEtcdUncompacted, false);
+    for (let count = 0; count < 2; count++) writeImage(world, follower, 33);
+    assert.equal(follower.log.stats.isEtcdUncompacted, false, 'an etcd that is compacted may have more history');
   });
 
   it('rejects an incomplete image, and reads a complete one along with the entries after it', () => {

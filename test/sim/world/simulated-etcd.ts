@@ -67,6 +67,7 @@ interface Revision {
 }
 
 export class SimulatedEtcd {
+  compactsAtRandom = true;
   readonly #host: EtcdHost;
   readonly #chance: Chance;
   readonly #rate: number;
@@ -204,7 +205,7 @@ export class SimulatedEtcd {
   }
 
   #range({ range, limit, revision }: Extract<EtcdRequest, { kind: 'range' }>): EtcdResponse {
-    if (revision !== undefined && revision < this.#compacted) return FAILED;
+    if (revision !== undefined && revision < this.#compacted) return COMPACTED;
     const kvs = [...this.#keysAt(revision ?? this.#revision).values()].filter(({ key }) => isIn(range, key));
     kvs.sort((a, b) => (a.key < b.key ? -1 : 1));
     const answered = kvs.slice(0, limit);
@@ -254,7 +255,7 @@ export class SimulatedEtcd {
     this.#revision = revision;
     this.#history.push({ revision, events });
     for (const watch of this.#watches) this.#tellNews(watch);
-    if (this.#chance.isHit(0.01)) this.#compact(5);
+    if (this.compactsAtRandom && this.#chance.isHit(0.01)) this.#compact(5);
   }
 
   /** Throws if a late or repeated request shortens the log. */
@@ -375,13 +376,18 @@ export class SimulatedEtcd {
 }
 
 const FAILED: EtcdResponse = { kind: 'failed', reason: 'no answer', isRefused: false };
+const COMPACTED: EtcdResponse = {
+  kind: 'failed',
+  reason: 'etcdserver: mvcc: required revision has been compacted',
+  isRefused: true,
+};
 
 function notifyClient(client: EtcdClient, told: EtcdInput): void {
   client.receive({ kind: 'etcd', response: told });
 }
 
 function isIn({ from, to }: KeyRange, key: string): boolean {
-  return key >= from && key < to;
+  return key >= from && (to === '\0' || key < to);
 }
 
 function keyOf(event: EtcdEvent): string {
