@@ -220,7 +220,7 @@ export const SESSIONS: readonly Session[] = [
         page: MIGRATING,
         block: 'snapshot restore',
         replace: { 'ETCDCTL_API=3 etcdctl': PLAIN_ETCDCTL },
-        after: `${startEtcd('restored.etcd')}; test "$(${PLAIN_ETCDCTL} get a z | xargs)" = 'added too kept yes'; background stop etcd`,
+        after: `${startEtcd('restored.etcd')}; test "$(${PLAIN_ETCDCTL} $(test $EXAMPLE_SECURITY = plain || echo --user root:$(cat back.db.root-password)) get a z | xargs)" = 'added too kept yes'; background stop etcd`,
       },
     ],
   },

@@ -1,10 +1,13 @@
 /** Follows docs/guides/migrating.md: moves the data of a real etcd into funknode by snapshot, and back again. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { budget } from '../budget.ts';
-import { funknode } from '../e2e/support/program-runs.ts';
+import { freshClusterName, Scratch } from '../e2e/support/node-process.ts';
+import { funkctl, funknode } from '../e2e/support/program-runs.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import type { Json } from './etcd-json.ts';
@@ -190,4 +193,30 @@ it('expires a moved lease that is not renewed', { skip: skipWithout('etcd') }, a
     moved.etcdctl('get', '', '--prefix', '--keys-only', ...flags);
   await until('the lease expires', async () => (await listKeys()) === 'kept\n\n');
   assert.equal(await listKeys('--rev=3'), 'kept\n\nleased\n\n');
+});
+
+it("keeps a secured cluster's keys from anonymous callers of etcd", { skip: skipWithout('etcd') }, async (t) => {
+  await using scratch = new Scratch();
+  const secret = randomBytes(32).toString('base64');
+  process.env['FUNKNODE_SECRET'] = secret;
+  t.after(() => delete process.env['FUNKNODE_SECRET']);
+  const node = scratch.start({
+    id: 'n1',
+    cluster: freshClusterName(),
+    args: ['--bootstrap'],
+    env: { FUNKNODE_SECRET: secret },
+  });
+  await node.waitForState('Operational');
+  const backup = join(scratch.directory, 'final.backup');
+  const back = join(scratch.directory, 'back.db');
+  assert.equal((await funkctl(node, 'kv', 'put', 'color', 'blue')).code, 0);
+  assert.equal((await funkctl(node, 'backup', backup)).code, 0);
+  const { stdout, stderr } = await funknode('backup', 'to-etcd', backup, back);
+  assert.match(stdout, /authentication enabled/);
+  const password = readFileSync(`${back}.root-password`, 'utf8').trim();
+  assert.ok(stderr.includes(`${back}.root-password`) && !(stdout + stderr).includes(password));
+  await using etcd = await StoreCluster.start('etcd', { members: 1, snapshot: back, user: `root:${password}` });
+  assert.equal(await etcd.etcdctl('get', 'color'), 'color\nblue\n');
+  await etcd.etcdctl('user', 'add', 'ann:secret');
+  assert.match(await (await post(etcd.urls[0] ?? '', 'kv/range', ALL)).text(), /user name is empty/);
 });

@@ -13,7 +13,6 @@ import {
   isEtcdSnapshot,
   type Outcome,
   readEtcdSnapshot,
-  storeEtcdSnapshot,
   type StoreSummary,
   verifyBackup,
 } from '../../../src/offline.ts';
@@ -28,13 +27,13 @@ import {
   verifyInParts,
   withBackupInParts,
 } from '../../../src/io/storage/backup-store.ts';
-import { printable } from '../../../src/model/text/printed-text.ts';
 import { isNodeId, type NodeId } from '../../../src/model/ids.ts';
 import { ConfigError } from '../../../src/config/node-config.ts';
 import { DEFAULT_CLUSTER_NAME } from '../../../src/config/options/cluster.ts';
 import { PROGRAM_OPTIONS } from '../../../src/config/options/program.ts';
 import { Refusal } from '../../../src/config/schema.ts';
 import { readUserFile } from '../../../src/io/user-file.ts';
+import { convertToEtcd } from './backup-to-etcd.ts';
 import { EXIT_DONE, EXIT_USAGE } from '../exit-codes.ts';
 import { printLine, printNotice } from '../../terminal.ts';
 
@@ -93,16 +92,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     .command('to-etcd <backup> <file>')
     .description("convert a backup's key-value store to a snapshot that etcd can restore")
     .action(async (from: string, file: string) => {
-      const { store, withoutPassword } = await storeEtcdSnapshot(file, await verifyBackup(from));
-      for (const line of storeLines(store)) printLine(line);
-      if (withoutPassword.length > 0)
-        printNotice(
-          `etcd cannot verify the passwords of these users, so set them again: ${printable(withoutPassword.join(', '))}`,
-        );
-      if (store.users > 0 && !store.isAuthEnabled)
-        printNotice(
-          'Authentication is disabled in the snapshot. Run `etcdctl auth enable` before clients can reach etcd.',
-        );
+      for (const line of storeLines(await convertToEtcd(from, file))) printLine(line);
       onCode(EXIT_DONE);
     });
   program

@@ -5,11 +5,10 @@
 import { createHash } from 'node:crypto';
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { bytes, checkCall, fields, text } from '../../base/arguments.ts';
-import { concatBytes, equalBytes } from '../../base/bytes.ts';
+import { concatBytes, equalBytes, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { type NewCluster, exportStore, importStore } from '../../core/cluster/cluster.ts';
 import type { Backup } from '../../model/cluster/backup.ts';
-import { isBcryptHash } from '../../model/security/bcrypt-hash.ts';
 import type { ClusterId, NodeId } from '../../model/ids.ts';
 import type { StoreSummary } from '../../model/kv/store-contents.ts';
 import { META } from '../../wire/etcd/bolt-format.ts';
@@ -20,6 +19,7 @@ import type { BackupFile } from '../../wire/raft/backup-file.ts';
 import { errnoOf } from '../platform/system-error.ts';
 import { BadBackupError, storeVerified } from '../storage/backup-store.ts';
 import { DiskFailedError } from '../storage/disk-errors.ts';
+import { usersForEtcd } from './etcd-users.ts';
 
 const SHA256_BYTES = 32;
 /** The size of the database is a multiple of this, which is how etcd detects the checksum that follows it. */
@@ -39,6 +39,8 @@ export interface EtcdExport {
   readonly store: StoreSummary;
   /** The users whose password hash etcd cannot verify. They are exported without a password. */
   readonly withoutPassword: readonly string[];
+  /** The file with the new password of `root`, if it needed one. Only its owner can read it. */
+  readonly rootPasswordFile?: string;
 }
 
 export function isFromEtcd(backup: Omit<BackupFile, 'image'>): backup is EtcdSnapshot {
@@ -89,22 +91,24 @@ function verifyChecksum(file: ByteSource): Uint8Array {
 
 /**
  * Writes the keys, leases, users and roles of a backup to a file that etcd can restore. Keys keep their revisions, but
- * history is omitted. Authentication is disabled in the file unless etcd can verify the root user's password. Rejects
- * like `storeBackup`.
+ * history is omitted. Authentication stays enabled if it is in the backup, as in every secured cluster. If `root` then has
+ * no password that etcd can verify, it gets a random one, which is written to `<path>.root-password`. Rejects like
+ * `storeBackup`.
  */
 export async function storeEtcdSnapshot(path: string, backup: Backup): Promise<EtcdExport> {
   checkCall({ path: text, backup: fields({ image: bytes }) }, path, backup);
   const contents = exportStore(backup.image);
-  const lost = contents.users.filter(({ passwordHash }) => passwordHash !== '' && !isBcryptHash(passwordHash));
-  const withoutPassword = lost.map(({ name }) => name);
-  const users = contents.users.map((user) => (lost.includes(user) ? { ...user, passwordHash: '' } : user));
-  const isAuthEnabled =
-    contents.isAuthEnabled && users.some(({ name, passwordHash }) => name === 'root' && passwordHash !== '');
-  const pages = encodeBolt(encodeBuckets({ ...contents, users, isAuthEnabled }));
+  const { users, withoutPassword, rootPassword } = await usersForEtcd(contents);
+  const pages = encodeBolt(encodeBuckets({ ...contents, users }));
   const { clusterName, shardCount, takenBy } = backup;
-  const readBack = (draft: string): StoreSummary =>
-    convertEtcdSnapshot(draft, { clusterName, shardCount }, takenBy).etcd;
-  return { store: await storeVerified(path, withChecksum(pages), readBack), withoutPassword };
+  const rootPasswordFile = `${path}.root-password`;
+  const store = await storeVerified(path, withChecksum(pages), async (draft) => {
+    const { etcd } = convertEtcdSnapshot(draft, { clusterName, shardCount }, takenBy);
+    // The password is stored first, because nobody could administer the snapshot without it.
+    if (rootPassword !== undefined) await storeVerified(rootPasswordFile, [utf8(`${rootPassword}\n`)], () => undefined);
+    return etcd;
+  });
+  return { store, withoutPassword, ...(rootPassword === undefined ? {} : { rootPasswordFile }) };
 }
 
 function* withChecksum(pages: readonly Uint8Array[]): Generator<Uint8Array, void> {

@@ -1,9 +1,10 @@
 /** Tests the conversion of etcd snapshots. test/peers/etcd-migration.test.ts checks both directions against etcd. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { compareSync } from 'bcryptjs';
 import { concatBytes, fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import { DecodeError } from '../../../src/base/errors.ts';
 import { exportStore } from '../../../src/core/cluster/cluster.ts';
@@ -237,14 +238,18 @@ describe('restoring an etcd snapshot', () => {
 });
 
 describe('writing an etcd snapshot', () => {
-  it('disables authentication if etcd could not verify the root password', async () => {
-    const users = [{ name: 'root', passwordHash: 'scrypt-hash', roles: ['root'] }];
-    const exported = await storeEtcdSnapshot(newPath(), readEtcdSnapshot(writeSnapshot({ users })));
-    assert.deepEqual(exported, {
-      store: { ...SUMMARY, compacted: 5, isAuthEnabled: false },
-      withoutPassword: ['root'],
+  for (const passwordHash of ['scrypt-hash', ''])
+    it(`keeps authentication enabled, and gives root a new password in place of "${passwordHash}"`, async () => {
+      const users = [{ name: 'root', passwordHash, roles: ['root'] }];
+      const path = newPath();
+      const rootPasswordFile = `${path}.root-password`;
+      const exported = await storeEtcdSnapshot(path, readEtcdSnapshot(writeSnapshot({ users })));
+      const store = { ...SUMMARY, compacted: 5, isAuthEnabled: true };
+      assert.deepEqual(exported, { store, withoutPassword: [], rootPasswordFile });
+      const [root] = exportStore(readEtcdSnapshot(path).image).users;
+      assert.ok(compareSync(readFileSync(rootPasswordFile, 'utf8').trim(), root?.passwordHash ?? ''));
+      if (process.platform !== 'win32') assert.equal(statSync(rootPasswordFile).mode & 0o777, 0o600);
     });
-  });
 
   it('never overwrites a file', async () => {
     const path = writeSnapshot();
