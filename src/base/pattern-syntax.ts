@@ -26,7 +26,7 @@ const NO_FLAGS: Flags = { ignoreCase: false, multiLine: false, dotAll: false };
 
 const CLASS_ESCAPES: Readonly<Record<string, PatternSet>> = {
   d: range('0', '9'),
-  w: (c) => range('0', '9')(c) || range('A', 'Z')(c) || range('a', 'z')(c) || c === 0x5f,
+  w: isWord,
   s: (c) => c === 0x20 || c === 0x09 || c === 0x0a || c === 0x0c || c === 0x0d,
 };
 const CHARACTER_ESCAPES: Readonly<Record<string, number>> = { a: 7, f: 12, t: 9, n: 10, r: 13, v: 11 };
@@ -43,7 +43,7 @@ const NAMED_CLASSES: Readonly<Record<string, PatternSet>> = {
   punct: (c) => range('!', '/')(c) || range(':', '@')(c) || range('[', '`')(c) || range('{', '~')(c),
   space: (c) => c === 0x20 || (c >= 0x09 && c <= 0x0d),
   upper: range('A', 'Z'),
-  word: (c) => range('0', '9')(c) || range('A', 'Z')(c) || range('a', 'z')(c) || c === 0x5f,
+  word: isWord,
   xdigit: (c) => range('0', '9')(c) || range('A', 'F')(c) || range('a', 'f')(c),
 };
 
@@ -200,14 +200,7 @@ class Parser {
       else sets.push(this.#bracketItem(flags));
     }
     this.#at += 1;
-    // A repetition tests the same class up to a thousand times for each character, so cache the last result.
-    let last = -1;
-    let isMember = false;
-    return (c) => {
-      if (c !== last) isMember = sets.some((set) => set(c)) !== isNegated;
-      last = c;
-      return isMember;
-    };
+    return (c) => sets.some((set) => set(c)) !== isNegated;
   }
 
   #bracketItem(flags: Flags): PatternSet {
@@ -263,6 +256,11 @@ class Parser {
     this.#eat('?');
     return counts;
   }
+}
+
+/** Tests for `[0-9A-Za-z_]`. */
+export function isWord(c: number): boolean {
+  return (c >= 0x30 && c <= 0x39) || (c >= 0x41 && c <= 0x5a) || (c >= 0x61 && c <= 0x7a) || c === 0x5f;
 }
 
 function range(low: string, high: string): PatternSet {

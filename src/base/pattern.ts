@@ -1,11 +1,11 @@
 /**
  * Matches the regular expressions in query filters, which use Go's RE2 syntax. The patterns come from peers and run on
  * every node, so matching never backtracks and takes time linear in the length of the text (Thompson 1968: simulate all
- * states of the automaton in parallel). A filter with an invalid or unsupported pattern does not match any node. See
- * serf-wire.md 13.6.
+ * states of the automaton in parallel). That time is still the product of the two lengths, so all work is charged to a
+ * {@link MatchBudget}. See serf-wire.md 13.6.
  */
 import { unreachable } from './assert.ts';
-import { parsePattern, type PatternNode, type PatternSet } from './pattern-syntax.ts';
+import { isWord, parsePattern, type PatternNode, type PatternSet } from './pattern-syntax.ts';
 
 /** The maximum length of a pattern, in UTF-16 code units. */
 export const PATTERN_LENGTH_MAX = 256;
@@ -17,6 +17,36 @@ export const TAG_FILTERS_MAX = 64;
  */
 const PROGRAM_LENGTH_MAX = 1_000;
 
+/** The steps that one request's filters may take. A step advances one state over one character. */
+export const MATCH_STEPS_MAX = 4_000_000;
+/** The cost of compiling one node of a pattern, and of testing a character against one character of the pattern. */
+const SLOW_STEPS = 16;
+
+/** Thrown when a {@link MatchBudget} is exhausted. Whether the filter matches is then unknown. */
+export class FilterTooCostlyError extends Error {
+  constructor() {
+    super("the filter takes too long to match against the members' names and tags: use a simpler regular expression");
+  }
+}
+
+/** Limits the work of all the patterns that share it. */
+export class MatchBudget {
+  #left: number;
+
+  constructor(steps: number = MATCH_STEPS_MAX) {
+    this.#left = steps;
+  }
+
+  get left(): number {
+    return Math.max(0, this.#left);
+  }
+
+  spend(steps: number): void {
+    this.#left -= steps;
+    if (this.#left < 0) throw new FilterTooCostlyError();
+  }
+}
+
 type Instruction =
   | { readonly op: 'set'; readonly set: PatternSet }
   | { readonly op: 'split'; readonly first: number; second: number }
@@ -26,21 +56,23 @@ type Instruction =
 
 /**
  * Returns a function that tests whether the pattern matches anywhere in a string, or undefined if the pattern is
- * invalid or unsupported.
+ * invalid or unsupported. Both throw {@link FilterTooCostlyError} once `budget` is exhausted.
  */
-export function compilePattern(source: string): ((text: string) => boolean) | undefined {
+export function compilePattern(source: string, budget: MatchBudget): ((text: string) => boolean) | undefined {
   if (source.length > PATTERN_LENGTH_MAX) return undefined;
   const tree = parsePattern(source);
   if (tree === undefined) return undefined;
   const program: Instruction[] = [];
-  if (!emit(tree, program)) return undefined;
+  if (!emit(tree, program, budget)) return undefined;
   program.push({ op: 'match' });
-  return (text) => isMatch(program, Array.from(text));
+  const matcher = new Matcher(program, source.length * SLOW_STEPS, budget);
+  return (text) => matcher.isMatch(text);
 }
 
 /** Appends the instructions for `node`. Returns false if the program becomes too long. */
-function emit(node: PatternNode, program: Instruction[]): boolean {
+function emit(node: PatternNode, program: Instruction[], budget: MatchBudget): boolean {
   if (program.length > PROGRAM_LENGTH_MAX) return false;
+  budget.spend(SLOW_STEPS);
   switch (node.kind) {
     case 'set':
       program.push({ op: 'set', set: node.set });
@@ -49,26 +81,26 @@ function emit(node: PatternNode, program: Instruction[]): boolean {
       program.push({ op: 'assert', at: node.at });
       return true;
     case 'sequence':
-      return node.parts.every((part) => emit(part, program));
+      return node.parts.every((part) => emit(part, program, budget));
     case 'choice':
-      return emitChoice(node.options, program);
+      return emitChoice(node.options, program, budget);
     case 'repeat':
-      return emitRepeat(node, program);
+      return emitRepeat(node, program, budget);
     default:
       return unreachable(node);
   }
 }
 
-function emitChoice(options: readonly PatternNode[], program: Instruction[]): boolean {
+function emitChoice(options: readonly PatternNode[], program: Instruction[], budget: MatchBudget): boolean {
   const exits: { to: number }[] = [];
   for (const [i, option] of options.entries()) {
     if (i === options.length - 1) {
-      if (!emit(option, program)) return false;
+      if (!emit(option, program, budget)) return false;
       break;
     }
     const split = { op: 'split' as const, first: program.length + 1, second: 0 };
     program.push(split);
-    if (!emit(option, program)) return false;
+    if (!emit(option, program, budget)) return false;
     const exit = { op: 'jump' as const, to: 0 };
     program.push(exit);
     exits.push(exit);
@@ -78,10 +110,14 @@ function emitChoice(options: readonly PatternNode[], program: Instruction[]): bo
   return true;
 }
 
-function emitRepeat(node: PatternNode & { readonly kind: 'repeat' }, program: Instruction[]): boolean {
+function emitRepeat(
+  node: PatternNode & { readonly kind: 'repeat' },
+  program: Instruction[],
+  budget: MatchBudget,
+): boolean {
   const before = program.length;
   for (let i = 0; i < node.least; i++) {
-    if (!emit(node.body, program)) return false;
+    if (!emit(node.body, program, budget)) return false;
     // Compile an empty body only once. Otherwise, it could be repeated a billion times without reaching the size limit.
     if (program.length === before) break;
   }
@@ -89,7 +125,7 @@ function emitRepeat(node: PatternNode & { readonly kind: 'repeat' }, program: In
     const split = { op: 'split' as const, first: program.length + 1, second: 0 };
     const back = program.length;
     program.push(split);
-    if (!emit(node.body, program)) return false;
+    if (!emit(node.body, program, budget)) return false;
     program.push({ op: 'jump', to: back });
     split.second = program.length;
     return true;
@@ -99,75 +135,106 @@ function emitRepeat(node: PatternNode & { readonly kind: 'repeat' }, program: In
     const split = { op: 'split' as const, first: program.length + 1, second: 0 };
     program.push(split);
     skips.push(split);
-    if (!emit(node.body, program)) return false;
+    if (!emit(node.body, program, budget)) return false;
   }
   for (const skip of skips) skip.second = program.length;
   return true;
 }
 
-function isMatch(program: readonly Instruction[], characters: readonly string[]): boolean {
-  let states: number[] = [];
-  // The search is unanchored, so a new attempt starts at every position.
-  for (let at = 0; at <= characters.length; at++) {
-    const reached = closure(program, [...states, 0], characters, at);
-    if (reached === undefined) return true;
-    const character = characters[at];
-    if (character === undefined) return false;
-    states = [];
-    for (const state of reached) {
-      const instruction = program[state];
-      if (instruction?.op === 'set' && instruction.set(character.codePointAt(0) ?? 0)) states.push(state + 1);
+/** Stands for the character before the start or after the end of the text. */
+const NONE = -1;
+const NEWLINE = 0x0a;
+
+class Matcher {
+  readonly #program: readonly Instruction[];
+  readonly #budget: MatchBudget;
+  /** The distinct character sets, and for each instruction the index of its set. */
+  readonly #sets: readonly PatternSet[];
+  readonly #setOf: readonly number[];
+  /** For each character seen so far, the sets that contain it. A set can be as slow to test as the pattern is long. */
+  readonly #memberships: Map<number, readonly boolean[]> = new Map();
+  readonly #membershipSteps: number;
+  /** The round in which each state was last reached. Each position of each text has its own round. */
+  readonly #reachedIn: Int32Array;
+  #round = 0;
+  /** Whether a match can start only at the start of the text. */
+  readonly #isAnchored: boolean;
+
+  constructor(program: readonly Instruction[], membershipSteps: number, budget: MatchBudget) {
+    const sets = [...new Set(program.flatMap((one) => (one.op === 'set' ? [one.set] : [])))];
+    const [first] = program;
+    this.#program = program;
+    this.#budget = budget;
+    this.#sets = sets;
+    this.#setOf = program.map((one) => (one.op === 'set' ? sets.indexOf(one.set) : NONE));
+    this.#membershipSteps = membershipSteps;
+    this.#reachedIn = new Int32Array(program.length);
+    this.#isAnchored = first?.op === 'assert' && first.at === 'start';
+  }
+
+  isMatch(text: string): boolean {
+    let states: number[] = [];
+    for (let at = 0, previous = NONE; ;) {
+      const character = text.codePointAt(at) ?? NONE;
+      // Unless the pattern is anchored, a new attempt starts at every position.
+      if (at === 0 || !this.#isAnchored) states.push(0);
+      const next = this.#advance(states, previous, character);
+      if (next === undefined) return true;
+      if (character === NONE || (this.#isAnchored && next.length === 0)) return false;
+      states = next;
+      previous = character;
+      at += character > 0xffff ? 2 : 1;
     }
   }
-  return false;
-}
 
-/**
- * Returns all character-consuming states that are reachable without consuming input, or undefined if the match is
- * complete.
- */
-function closure(
-  program: readonly Instruction[],
-  from: readonly number[],
-  characters: readonly string[],
-  at: number,
-): number[] | undefined {
-  const seen = new Uint8Array(program.length);
-  const reached: number[] = [];
-  const pending = [...from];
-  for (let state = pending.pop(); state !== undefined; state = pending.pop()) {
-    if (seen[state] === 1) continue;
-    seen[state] = 1;
-    const instruction = program[state];
-    if (instruction === undefined) continue;
-    if (instruction.op === 'match') return undefined;
-    if (instruction.op === 'set') reached.push(state);
-    else if (instruction.op === 'jump') pending.push(instruction.to);
-    else if (instruction.op === 'split') pending.push(instruction.second, instruction.first);
-    else if (holds(instruction.at, characters, at)) pending.push(state + 1);
+  /** Empties `pending`, and returns the states after `character`, or undefined if a match ends before it. */
+  #advance(pending: number[], previous: number, character: number): number[] | undefined {
+    const isInSet = this.#membershipOf(character);
+    const round = ++this.#round;
+    const next: number[] = [];
+    let steps = 0;
+    let isComplete = false;
+    for (let state = pending.pop(); state !== undefined && !isComplete; state = pending.pop()) {
+      steps += 1;
+      if (this.#reachedIn[state] === round) continue;
+      this.#reachedIn[state] = round;
+      const instruction = this.#program[state] as Instruction;
+      if (instruction.op === 'set') {
+        if (isInSet[this.#setOf[state] as number] === true) next.push(state + 1);
+      } else if (instruction.op === 'jump') pending.push(instruction.to);
+      else if (instruction.op === 'split') pending.push(instruction.second, instruction.first);
+      else if (instruction.op === 'match') isComplete = true;
+      else if (holds(instruction.at, previous, character)) pending.push(state + 1);
+    }
+    this.#budget.spend(steps + 1);
+    return isComplete ? undefined : next;
   }
-  return reached;
+
+  #membershipOf(character: number): readonly boolean[] {
+    const known = this.#memberships.get(character);
+    if (known !== undefined) return known;
+    this.#budget.spend(this.#membershipSteps);
+    const membership = this.#sets.map((set) => character !== NONE && set(character));
+    this.#memberships.set(character, membership);
+    return membership;
+  }
 }
 
-function holds(assertion: (Instruction & { op: 'assert' })['at'], characters: readonly string[], at: number): boolean {
+function holds(assertion: (Instruction & { op: 'assert' })['at'], previous: number, character: number): boolean {
   switch (assertion) {
     case 'start':
-      return at === 0;
+      return previous === NONE;
     case 'end':
-      return at === characters.length;
+      return character === NONE;
     case 'lineStart':
-      return at === 0 || characters[at - 1] === '\n';
+      return previous === NONE || previous === NEWLINE;
     case 'lineEnd':
-      return at === characters.length || characters[at] === '\n';
+      return character === NONE || character === NEWLINE;
     case 'boundary':
-      return isWord(characters[at - 1]) !== isWord(characters[at]);
+      return isWord(previous) !== isWord(character);
     case 'notBoundary':
-      return isWord(characters[at - 1]) === isWord(characters[at]);
+      return isWord(previous) === isWord(character);
     default:
       return unreachable(assertion);
   }
-}
-
-function isWord(character: string | undefined): boolean {
-  return character !== undefined && /^[0-9A-Za-z_]$/.test(character);
 }

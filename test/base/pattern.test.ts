@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as fc from 'fast-check';
-import { compilePattern, PATTERN_LENGTH_MAX } from '../../src/base/pattern.ts';
+import {
+  compilePattern as compile,
+  FilterTooCostlyError,
+  MatchBudget,
+  PATTERN_LENGTH_MAX,
+} from '../../src/base/pattern.ts';
+
+function compilePattern(pattern: string): ((text: string) => boolean) | undefined {
+  return compile(pattern, new MatchBudget());
+}
 
 function matches(pattern: string, text: string): boolean | undefined {
   return compilePattern(pattern)?.(text);
@@ -70,12 +79,28 @@ describe('query filter patterns', () => {
     assert.ok(performance.now() - before < 2_000);
   });
 
-  it('evaluate a class once for each character, however often it is repeated', (t) => {
+  it('evaluate a class once for each distinct character, however often it is repeated', (t) => {
     // Evaluating a case-insensitive class converts the character to a string.
     const { mock } = t.mock.method(String, 'fromCodePoint');
     const text = 'ab'.repeat(10);
     assert.equal(matches('(?i)[^x]{990}', text), false);
-    assert.equal(mock.callCount(), text.length);
+    assert.equal(mock.callCount(), 2);
+  });
+
+  it('throw instead of giving a result once their budget is exhausted, by one text or by many', () => {
+    assert.throws(() => matches('.*[a-z]{990}0', 'a'.repeat(60_000)), FilterTooCostlyError);
+    const test = compilePattern('.*[a-z]{100}0') ?? assert.fail();
+    assert.equal(test('a'.repeat(200)), false);
+    assert.throws(() => Array.from({ length: 4_096 }, () => test('a'.repeat(200))), FilterTooCostlyError);
+  });
+
+  it('can afford ordinary filters on the largest tag and the largest cluster', () => {
+    assert.equal(matches('^.*needle.*$', `${'a'.repeat(127_000)}needle`), true);
+    const names = Array.from({ length: 4_096 }, (_, at) => `${at}`.padStart(64, 'web-'));
+    assert.equal(names.filter(compilePattern('^(?:.*-\\d+7)$') ?? assert.fail()).length > 0, true);
+    const isWeb = compilePattern('^web$') ?? assert.fail();
+    const large = 'a'.repeat(60_000);
+    assert.ok(!names.some(() => isWeb(large)));
   });
 
   it('agree with JavaScript regular expressions on their common syntax', async () => {

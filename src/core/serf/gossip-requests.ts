@@ -17,7 +17,7 @@ import { distance } from './vivaldi.ts';
 import { requestKeys } from './key-requests.ts';
 import type { SerfInput } from './messages.ts';
 import { INTERNAL_PREFIX, type QueryHandler, type SendDirect } from './query-handler.ts';
-import { compilePattern, TAG_FILTERS_MAX } from '../../base/pattern.ts';
+import { compilePattern, FilterTooCostlyError, MatchBudget, TAG_FILTERS_MAX } from '../../base/pattern.ts';
 import type { UserEvents } from './user-events.ts';
 
 type Request = Extract<
@@ -36,6 +36,8 @@ export interface GossipRequestsHost {
   readonly send: SendDirect;
   /** Returns the names of the current members, including this node. */
   presentNames(): readonly string[];
+  /** Returns the tags of the same members. */
+  presentTags(): readonly ReadonlyMap<string, string>[];
   notify(event: GossipEvent): void;
   reply(requestId: RequestId, outcome: GossipOutcome): void;
 }
@@ -135,7 +137,9 @@ export class GossipRequests {
   #query({ requestId, query, parameters }: Request & { readonly kind: 'query' }, now: MonotonicMs): void {
     const { notify, reply } = this.#host;
     const problem =
-      validateQuery(parameters) ?? (this.#callers.has(query) ? `query ${query} is already open` : undefined);
+      validateQuery(parameters) ??
+      validateFilters(parameters, this.#host) ??
+      (this.#callers.has(query) ? `query ${query} is already open` : undefined);
     if (problem !== undefined) return this.#respond(requestId, problem);
     const opened = this.openQuery(
       toOwnQuery(parameters),
@@ -159,15 +163,30 @@ export class GossipRequests {
   }
 }
 
-function validateQuery({ name, payload, tags }: QueryParameters): string | undefined {
+function validateQuery({ name, payload }: QueryParameters): string | undefined {
   if (name === '') return 'a query needs a name';
   if (name.startsWith(INTERNAL_PREFIX) && (name !== PING || payload.length > 0))
     return `query names that start with ${INTERNAL_PREFIX} are reserved by Serf`;
-  if ((tags?.size ?? 0) > TAG_FILTERS_MAX) return `a query may filter by at most ${TAG_FILTERS_MAX} tags`;
-  for (const [tag, expression] of tags ?? [])
-    if (compilePattern(expression) === undefined)
-      return `the filter for tag ${tag} is not a valid regular expression: ${expression}`;
   return undefined;
+}
+
+/** A member cannot tell the sender that a filter is too costly, so the sender tries it on all members' tags first. */
+function validateFilters({ tags }: QueryParameters, host: GossipRequestsHost): string | undefined {
+  if (tags === undefined || tags.size === 0) return undefined;
+  if (tags.size > TAG_FILTERS_MAX) return `a query may filter by at most ${TAG_FILTERS_MAX} tags`;
+  const budget = new MatchBudget();
+  const members = host.presentTags();
+  try {
+    for (const [tag, expression] of tags) {
+      const matches = compilePattern(expression, budget);
+      if (matches === undefined) return `the filter for tag ${tag} is not a valid regular expression: ${expression}`;
+      for (const value of new Set(members.map((held) => held.get(tag) ?? ''))) matches(value);
+    }
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof FilterTooCostlyError)) throw error;
+    return error.message;
+  }
 }
 
 function toOwnQuery(parameters: QueryParameters): OwnQuery {

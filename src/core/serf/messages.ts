@@ -148,4 +148,6 @@ export type SerfEvent =
   | { readonly kind: 'tagsMissing'; readonly node: string; readonly reason: string; readonly unwarned: number }
   /** A user event or query was dropped, because it is older than the buffer that detects duplicates. */
   | { readonly kind: 'tooOld'; readonly buffer: 'event' | 'query' }
+  /** A query was ignored, because this node could not afford to evaluate its filters. */
+  | { readonly kind: 'filterTooCostly' }
   | { readonly kind: 'dropped'; readonly reason: string; readonly from: Endpoint | undefined };

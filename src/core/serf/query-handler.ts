@@ -30,7 +30,7 @@ import type { KeyQueryHandler } from './key-query-handler.ts';
 import { LamportClock } from './lamport-clock.ts';
 import type { MemberRecord, MemberRecords } from './member-records.ts';
 import { RecentRing, type RememberResult } from './recent-ring.ts';
-import { compilePattern } from '../../base/pattern.ts';
+import { compilePattern, FilterTooCostlyError, MATCH_STEPS_MAX, MatchBudget } from '../../base/pattern.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** Sends one Serf message to one node, as a datagram. */
@@ -52,6 +52,8 @@ export interface QueryHandlerOptions {
   readonly sendLater: SendDirect;
   /** Passes a query to the application. */
   readonly deliver: (event: GossipEvent & { readonly kind: 'queryAsked' }) => void;
+  /** Called for a query that gets no response, because its filters were too costly to evaluate. */
+  readonly onTooCostly: () => void;
 }
 
 /** The maximum number of queries that await the application's response. Beyond this, the oldest is dropped. */
@@ -70,6 +72,11 @@ const RELAY_PROTOCOL_MIN = 5;
 const RECENT_BYTES_MAX: number = 4 * 1024 * 1024;
 /** The approximate memory that one remembered query takes. */
 const QUERY_ID_BYTES = 64;
+/** One packet can hold hundreds of queries, so they share a budget for their filters, which refills in this time. */
+const FILTER_REFILL_MS = 250;
+/** The steps that a query gets even if others have exhausted that budget. An ordinary filter needs far fewer. */
+const FILTER_STEPS_MIN = 50_000;
+const FILTER_WARNING_INTERVAL_MS = 10_000;
 
 export class QueryHandler {
   readonly clock: LamportClock = new LamportClock();
@@ -85,6 +92,9 @@ export class QueryHandler {
   /** The queries that await a response, keyed by token, oldest first. */
   readonly #pending: Map<number, Pending> = new Map();
   #nextToken = 1;
+  readonly #onTooCostly: () => void;
+  #warnedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #filterSteps: { readonly left: number; readonly at: MonotonicMs } = { left: 0, at: Number.NEGATIVE_INFINITY };
 
   constructor({
     config,
@@ -95,10 +105,12 @@ export class QueryHandler {
     respondToSelf,
     isClaimant,
     deliver,
+    onTooCostly,
   }: QueryHandlerOptions) {
     this.#respondToSelf = respondToSelf;
     this.#isClaimant = isClaimant;
     this.#deliver = deliver;
+    this.#onTooCostly = onTooCostly;
     this.#config = config;
     this.#memberRecords = memberRecords;
     this.#random = random;
@@ -118,8 +130,26 @@ export class QueryHandler {
     const result = this.#recent.remember(query.lamportTime, this.clock.time, query.id);
     if (result !== 'new') return result;
     const self = this.#memberRecords.get(this.#config.swim.name);
-    if (self !== undefined && matchesFilters(query.filters ?? [], self)) this.#reply(query, now, send);
+    if (self !== undefined && this.#isAddressed(query, self, now)) this.#reply(query, now, send);
     return result;
+  }
+
+  #isAddressed({ filters }: Query, self: MemberRecord, now: MonotonicMs): boolean {
+    const { left, at } = this.#filterSteps;
+    const refilled = left + (MATCH_STEPS_MAX * (now - at)) / FILTER_REFILL_MS;
+    const budget = new MatchBudget(Math.min(MATCH_STEPS_MAX, Math.max(FILTER_STEPS_MIN, refilled)));
+    try {
+      return matchesFilters(filters ?? [], self, budget);
+    } catch (error) {
+      if (!(error instanceof FilterTooCostlyError)) throw error;
+      if (now - this.#warnedAt >= FILTER_WARNING_INTERVAL_MS) {
+        this.#warnedAt = now;
+        this.#onTooCostly();
+      }
+      return false;
+    } finally {
+      this.#filterSteps = { left: budget.left, at: now };
+    }
   }
 
   /** Ignores queries with an earlier Lamport time from now on. */
@@ -269,14 +299,14 @@ export class QueryHandler {
 }
 
 /** Returns true if all filters match. A filter that cannot be decoded matches no node (serf-wire.md 13.6). */
-export function matchesFilters(filters: readonly Uint8Array[], self: Pick<MemberRecord, 'name' | 'tags'>): boolean {
+function matchesFilters(filters: readonly Uint8Array[], self: MemberRecord, budget: MatchBudget): boolean {
   return filters.every((bytes) => {
     const filter = decodeFilter(bytes);
     switch (filter.kind) {
       case 'nodes':
         return filter.names.includes(self.name);
       case 'tag':
-        return compilePattern(filter.expression)?.(self.tags.get(filter.tag) ?? '') ?? false;
+        return compilePattern(filter.expression, budget)?.(self.tags.get(filter.tag) ?? '') ?? false;
       default:
         return false;
     }

@@ -133,6 +133,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       respondToSelf: (response) => this.#ownQueries.onResponse(response),
       isClaimant: (name, address) => this.#conflicts.isClaimant(name, address),
       deliver: (event) => this.#notify(event),
+      onTooCostly: () => this.#notify({ kind: 'filterTooCostly' }),
     });
     this.#userEvents = new UserEvents(config);
     this.#broadcasts = new Broadcasts(config);
@@ -151,6 +152,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       selfName: config.swim.name,
       send,
       presentNames: () => [...memberRecords.records()].filter(isPresent).map(({ name }) => name),
+      presentTags: () => [...memberRecords.records()].filter(isPresent).map(({ tags }) => tags),
       notify: (event) => this.#notify(event),
       reply: (requestId, outcome) => this.#reply(requestId, outcome),
     });

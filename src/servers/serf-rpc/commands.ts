@@ -10,7 +10,7 @@ import { rpcLogLevel } from './log-lines.ts';
 import type { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
 import type { CommandResult } from './session.ts';
-import { compilePattern, TAG_FILTERS_MAX } from '../../base/pattern.ts';
+import { compilePattern, FilterTooCostlyError, MatchBudget, TAG_FILTERS_MAX } from '../../base/pattern.ts';
 import type { Member } from '../../model/gossip/member.ts';
 
 const INTERNAL_PREFIX = '_serf_';
@@ -36,8 +36,13 @@ export async function executeCommand(
       return { error: '', body: { kind: 'members', members: handle.view().members } };
     case 'members-filtered': {
       const { Name: name, Status: status, Tags: tags } = request.body;
-      const members = filterMembers(handle.view().members, { name, status, tags });
-      return members === undefined ? 'malformed' : { error: '', body: { kind: 'members', members } };
+      try {
+        const members = filterMembers(handle.view().members, { name, status, tags });
+        return members === undefined ? 'malformed' : { error: '', body: { kind: 'members', members } };
+      } catch (error) {
+        if (!(error instanceof FilterTooCostlyError)) throw error;
+        return { error: error.message, body: { kind: 'members', members: [] } };
+      }
     }
     case 'event': {
       const { Name: name, Payload: payload, Coalesce: coalesce } = request.body;
@@ -205,13 +210,14 @@ interface MemberFilter {
 /**
  * Implements the filters of `members-filtered`, which are regular expressions that must match the whole name, status or
  * tag value. See serf-wire.md 20.3. Returns the matching members, or undefined if an expression is invalid or
- * there are too many.
+ * there are too many. Throws {@link FilterTooCostlyError}.
  */
 function filterMembers<M extends Member>(members: readonly M[], { name, status, tags }: MemberFilter): M[] | undefined {
   if (tags.size > TAG_FILTERS_MAX) return undefined;
-  const byName = compileOptional(name);
-  const byStatus = compileOptional(status);
-  const byTags = [...tags].map(([tag, expression]) => ({ tag, matches: anchored(expression) }));
+  const budget = new MatchBudget();
+  const byName = compileOptional(name, budget);
+  const byStatus = compileOptional(status, budget);
+  const byTags = [...tags].map(([tag, expression]) => ({ tag, matches: anchored(expression, budget) }));
   if (byName === undefined || byStatus === undefined) return undefined;
   if (byTags.some(({ matches }) => matches === undefined)) return undefined;
   return members.filter(
@@ -222,11 +228,11 @@ function filterMembers<M extends Member>(members: readonly M[], { name, status, 
   );
 }
 
-function compileOptional(expression: string): ((text: string) => boolean) | undefined {
-  return expression === '' ? () => true : anchored(expression);
+function compileOptional(expression: string, budget: MatchBudget): ((text: string) => boolean) | undefined {
+  return expression === '' ? () => true : anchored(expression, budget);
 }
 
-function anchored(expression: string): ((text: string) => boolean) | undefined {
+function anchored(expression: string, budget: MatchBudget): ((text: string) => boolean) | undefined {
   // As in a Serf agent, the anchors are added without grouping, so `a|b` means `^a` or `b$`.
-  return compilePattern(`^${expression}$`);
+  return compilePattern(`^${expression}$`, budget);
 }

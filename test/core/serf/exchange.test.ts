@@ -67,6 +67,7 @@ function side(membersMax = 100): Side {
       respondToSelf: () => undefined,
       isClaimant: () => false,
       deliver: () => undefined,
+      onTooCostly: () => undefined,
     }),
     userEvents: new UserEvents(config),
   };

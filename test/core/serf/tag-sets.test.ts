@@ -295,6 +295,23 @@ describe('tags that are too large for gossip', () => {
     assert.equal(b.heard('queryAsked').length, 1);
   });
 
+  it('make the sender refuse a filter that is too costly, or else the receiver report it', () => {
+    const net = new SerfWorld(12);
+    const tags = new Map([['big', 'a'.repeat(60_000)]]);
+    const [a, b] = cluster(net, [{ tags: small('a') }, { tags }]) as [SerfNode, SerfNode];
+    const expression = '.*[a-z]{990}0';
+    const parameters = { name: 'who', payload: new Uint8Array(0), tags: new Map([['big', expression]]) };
+    const id = net.ask(a, (requestId) => ({ kind: 'query', requestId, query: 1, parameters }));
+    net.run(100);
+    assert.match(JSON.stringify(a.replies.get(id)), /"refused".*the filter takes too long/);
+    // Like a Serf agent, the sender does not know this tag yet.
+    net.ask(b, (requestId) => ({ kind: 'setTags', requestId, tags: new Map([['later', 'a'.repeat(60_000)]]) }));
+    const later = { ...parameters, tags: new Map([['later', expression]]) };
+    net.ask(a, (requestId) => ({ kind: 'query', requestId, query: 2, parameters: later }));
+    net.run(5_000);
+    assert.deepEqual([b.heard('filterTooCostly').length, b.heard('queryAsked').length], [1, 0]);
+  });
+
   it('converge after loss, cut streams, forged responses, failures and changes, for any seed', (t) => {
     let slowest = 0;
     let refused = 0;

@@ -66,6 +66,19 @@ describe('ListMembers', () => {
     await assert.rejects(names({ tags: new Array(65).fill(ssd) }), /INVALID_ARGUMENT: .* at most 64 tags/);
     await assert.rejects(names({ status: '(' }), /INVALID_ARGUMENT: the filter for status must be an RE2/);
   });
+
+  it('rejects a filter that is too costly, for one large tag or for many members', async (t) => {
+    const { handle, call } = await localLeader(t);
+    for (const count of [1, 300]) {
+      const tags = { big: 'a'.repeat(60_000 / count) };
+      const members = Array.from({ length: count }, (_, at) => ({ name: `n${at + 1}`, tags }));
+      handle.change(fakeView({ id: 'n1', leader: 'n1', members }));
+      const list = (value: string): Promise<{ members: Message[] }> =>
+        call('Node/ListMembers', { tags: [{ name: 'big', value }] });
+      await assert.rejects(list('.*[a-z]{990}0'), /INVALID_ARGUMENT: the filter takes too long/);
+      assert.equal((await list('.*aa.*')).members.length, count);
+    }
+  });
 });
 
 it('ListEndpoints sorts by node and name, and says which addresses are unusable', async (t) => {

@@ -356,6 +356,14 @@ describe('the Serf agent RPC', { timeout: 60_000 }, () => {
     assert.equal(setup.server.stats().open, 1);
   });
 
+  it('responds with an error to a filter that is too costly', async () => {
+    const setup = await serve();
+    setup.handle.change(fakeView({ id: 'n1', members: [{ name: 'n1', tags: { big: 'a'.repeat(60_000) } }] }));
+    const client = new Client(setup);
+    client.send(HELLO, encode(2, 'members-filtered', { Name: '', Status: '', Tags: { big: '.*[a-z]{990}0' } }));
+    await client.until('the error', (values) => JSON.stringify(values[1] ?? '').includes('the filter takes too long'));
+  });
+
   it('starts leaving on request, and responds when the node has left', async () => {
     const setup = await serve();
     const client = new Client(setup);

@@ -295,6 +295,12 @@ export class Gossip {
           effects,
         );
         return;
+      case 'filterTooCostly':
+        warn(
+          "ignored a gossip query whose filters take too long to match against this node's tags: use simpler regular expressions",
+          effects,
+        );
+        return;
       case 'keyringNotSaved':
         warn(`the keyring was not changed, because the keyring file could not be written: ${event.reason}`, effects);
         return;

@@ -18,7 +18,13 @@ import type { HandlerContext, UnaryCall } from '../rpc.ts';
 import { AGES_VALID_MS, SharedResponses, withOwnFields } from '../shared-responses.ts';
 import type { Status } from '../../../gen/funk/v1/Status.ts';
 import type { NodeView } from '../../../model/node/node-view.ts';
-import { compilePattern, PATTERN_LENGTH_MAX, TAG_FILTERS_MAX } from '../../../base/pattern.ts';
+import {
+  compilePattern,
+  FilterTooCostlyError,
+  MatchBudget,
+  PATTERN_LENGTH_MAX,
+  TAG_FILTERS_MAX,
+} from '../../../base/pattern.ts';
 import type { Member } from '../../../gen/funk/v1/Member.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
 
@@ -82,7 +88,7 @@ export function listMembers(context: HandlerContext, call: UnaryCall<ListMembers
   return MEMBERS.get(context.handle, call.request, (view) => ({
     nodeId: view.id,
     leaderId: view.leader ?? '',
-    members: memberMessages(view, context.handle.now()).filter(memberFilter(call.request)),
+    members: filterMembers(memberMessages(view, context.handle.now()), call.request),
   }));
 }
 
@@ -115,6 +121,14 @@ function endpointList(
 
 type Test = (text: string) => boolean;
 
+function filterMembers(members: readonly Member[], request: ListMembersRequest__Output): Member[] {
+  try {
+    return members.filter(memberFilter(request));
+  } catch (error) {
+    throw error instanceof FilterTooCostlyError ? new InvalidRequestError(error.message) : error;
+  }
+}
+
 /**
  * Filters members by regular expressions for name, status and tags. As in Serf, an expression must match the whole
  * value. Creates a filter from a request. An empty expression matches everything.
@@ -124,9 +138,10 @@ type Test = (text: string) => boolean;
 function memberFilter({ name, status, tags }: ListMembersRequest__Output): (member: Member) => boolean {
   if (tags.length > TAG_FILTERS_MAX)
     throw new InvalidRequestError(`a request may filter by at most ${TAG_FILTERS_MAX} tags`);
-  const isNamed = compileFullMatch('name', name);
-  const isInState = compileFullMatch('status', status);
-  const wanted = tags.map((tag) => [tag.name, compileFullMatch(`tag ${tag.name}`, tag.value)] as const);
+  const budget = new MatchBudget();
+  const isNamed = compileFullMatch('name', name, budget);
+  const isInState = compileFullMatch('status', status, budget);
+  const wanted = tags.map((tag) => [tag.name, compileFullMatch(`tag ${tag.name}`, tag.value, budget)] as const);
   return (member) =>
     isNamed(member.name ?? '') &&
     isInState(member.serfState ?? '') &&
@@ -137,9 +152,9 @@ function memberFilter({ name, status, tags }: ListMembersRequest__Output): (memb
  * Compiles an expression that must match the whole value. Expressions are untrusted input, so they are matched without
  * backtracking.
  */
-function compileFullMatch(what: string, expression: string): Test {
+function compileFullMatch(what: string, expression: string, budget: MatchBudget): Test {
   if (expression === '') return () => true;
-  const test = compilePattern(`^(?:${expression})$`);
+  const test = compilePattern(`^(?:${expression})$`, budget);
   if (test !== undefined) return test;
   throw new InvalidRequestError(
     `the filter for ${what} must be an RE2 regular expression of at most ` +
