@@ -474,6 +474,9 @@ describe('a node in its own thread', { timeout: 4 * WAIT_TIMEOUT_MS }, () => {
     assert.ok(last?.kind === 'stopped' && last.exitCode === 1, JSON.stringify(last));
     assert.match(last.reason, /the node's thread .* failed: broken as asked/);
     assert.deepEqual([handle.owns(17 as ShardId), handle.view().holdsLease], [undefined, false]);
+    const { state, role, leader } = handle.view();
+    assert.deepEqual([state, role, leader], ['Stopping', 'Unknown', undefined]);
+    assert.partialDeepStrictEqual(told.at(-2), { kind: 'stateChanged', to: 'Stopping' });
     await node.stop();
   });
 

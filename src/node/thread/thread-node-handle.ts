@@ -8,6 +8,7 @@ import type { ReloadReport } from '../../model/node/reload-report.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { NodeState } from '../../model/node/node-state.ts';
 import type { NodeStats } from '../../model/node/node-stats.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { RoutingReport } from '../../model/workloads/routing-report.ts';
@@ -273,10 +274,14 @@ export class ThreadNodeHandle extends NodeHandle {
     }
   }
 
-  /**
-   * Handles the thread's exit. If the thread did not send a final view and statistics, the latest known ones are kept,
-   * and the lease is marked as lost.
-   */
+  /** Called when the thread has exited without a final view, before any listener is told. Returns the last state. */
+  markCrashed(): NodeState {
+    const { state } = this.#views.view;
+    this.#views.markStopped();
+    return state;
+  }
+
+  /** Handles the thread's exit. If the thread did not send a final view and statistics, the latest known ones are kept. */
   end(last: ViewAndStats | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -284,7 +289,7 @@ export class ThreadNodeHandle extends NodeHandle {
     if (last !== undefined) {
       this.#views.take(last.view);
       this.#stats = last.stats;
-    } else this.#views.giveUpLease();
+    }
     for (const { reject, isWrite } of this.#waiting.values())
       reject(isWrite === true ? new OutcomeUnknownError('the node has stopped') : stopped());
     this.#waiting.clear();

@@ -11,6 +11,7 @@ import { errorMessage, errorText } from '../../model/text/error-text.ts';
 import { type NodeRunner, type NodeRunnerHooks, NodeThreadError, NotRunningError } from '../node-runner.ts';
 import type { ShardId } from '../../model/ids.ts';
 import type { ShardState } from '../../model/shards/shard-map.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import * as handleErrors from '../../api/handle-errors.ts';
 import * as kvErrors from '../../api/kv/kv-errors.ts';
@@ -266,7 +267,7 @@ export class ThreadNode implements NodeRunner {
       memory: this.#memory,
       clock: new ThreadClock(this.#clock, readNodeClock, sample, runtimeName()),
       post: (message: ToThread): void => this.#post(message),
-      read: (syncRequest: SyncRequest) => this.#syncCalls?.call(syncRequest),
+      read: (syncRequest: SyncRequest) => (this.#hasEnded ? undefined : this.#syncCalls?.call(syncRequest)),
     };
     this.#handle = new ThreadNodeHandle(link, notice, this.#hooks.ownerships);
     this.#dataDir = notice.dataDir;
@@ -348,9 +349,13 @@ export class ThreadNode implements NodeRunner {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#started?.reject(error);
-    const event = { kind: 'stopped', reason: error.message, exitCode: EXIT_FAILED } as const;
-    this.#hooks.onEvent(event);
-    this.#handle?.deliver(Number.MAX_SAFE_INTEGER, event);
+    const from = this.#handle?.markCrashed() ?? 'Stopping';
+    const events: NodeEvent[] = from === 'Stopping' ? [] : [{ kind: 'stateChanged', from, to: 'Stopping' }];
+    events.push({ kind: 'stopped', reason: error.message, exitCode: EXIT_FAILED });
+    for (const event of events) {
+      this.#hooks.onEvent(event);
+      this.#handle?.deliver(Number.MAX_SAFE_INTEGER, event);
+    }
     this.#handle?.end(undefined);
     this.#endHooks();
   }

@@ -62,9 +62,10 @@ export class ViewReceiver {
     return present(this.#view, 'the node view must not be read before the thread has sent one');
   }
 
-  /** Clears the lease after the thread has exited unexpectedly, because the node no longer serves anything. */
-  giveUpLease(): void {
-    if (this.#view !== undefined) this.#view = { ...this.#view, holdsLease: false };
+  /** Called when the thread has exited without a final view. The node then neither serves nor leads. */
+  markStopped(): void {
+    if (this.#view === undefined) return;
+    this.#view = { ...this.#view, state: 'Stopping', role: 'Unknown', leader: undefined, holdsLease: false };
   }
 
   take({ edition, rest, shardMap, members }: ViewDelta): NodeView {
