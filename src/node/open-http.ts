@@ -6,6 +6,7 @@ import type { CallManagement } from '../api/local-calls.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { StoreAccess } from '../api/store-access.ts';
 import { packageVersion } from '../io/package-version.ts';
+import { machineNames } from '../io/platform/machine-names.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import { bindAny } from '../io/transport/bind.ts';
@@ -54,6 +55,7 @@ export async function openHttp(deps: HttpDependencies): Promise<OpenHttp> {
   const metrics =
     config.metrics === 'none' ? undefined : new NodeMetrics({ handle, readJobs, servers, version, wall, identity });
   const scrapeStore = dataDir === undefined ? undefined : { path: join(dataDir, 'SCRAPED'), wall };
+  const ownNames = [...config.consoleName, ...machineNames()];
   const files = new PageFiles();
   // The console is unavailable in a checkout that was compiled without the console page.
   const console = (await files.isBuilt())
@@ -67,7 +69,7 @@ export async function openHttp(deps: HttpDependencies): Promise<OpenHttp> {
         callManagement,
         history,
         dataDir,
-        ownNames: config.consoleName,
+        ownNames,
         reportFailure: deps.failures.reporter('console'),
         storeFor: (caller) => new GuardedStore(store, access ?? OPEN_ACCESS, caller),
       })
@@ -81,6 +83,7 @@ export async function openHttp(deps: HttpDependencies): Promise<OpenHttp> {
       scrapeStore,
       logger,
       identity,
+      ownNames,
       console,
       reportFailure: deps.failures.reporter('http'),
       admit: deps.connections.gate('http'),

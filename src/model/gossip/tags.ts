@@ -99,6 +99,7 @@ export const TAG_EP_SERF = 'ep.serf';
 export const TAG_EP_RAFT = 'ep.raft';
 export const TAG_EP_LIVENESS = 'ep.liveness';
 export const TAG_EP_HTTP = 'ep.http';
+export const TAG_EP_METRICS = 'ep.metrics';
 /** The node's own HTTP endpoint. It is present only if the application has replaced or removed `ep.http`. */
 export const TAG_OWN_HTTP = 'fn.http';
 /** The endpoint that etcd clients connect to. */
@@ -148,13 +149,13 @@ export const META_ORDER: readonly string[] = [
   TAG_TASKS,
   'role',
   'ep.management',
-  'ep.metrics',
+  TAG_EP_METRICS,
 ];
 
 /** Maps endpoint names to the fallback tags that are used when those names are not published. */
 export const ENDPOINT_ALIASES: Readonly<Record<string, string>> = {
   'ep.management': TAG_EP_MANAGEMENT,
-  'ep.metrics': TAG_EP_HTTP,
+  [TAG_EP_METRICS]: TAG_EP_HTTP,
 };
 
 /** Returns the `host:port` of a member's metrics and console. */

@@ -1,6 +1,6 @@
 /** Serves the web console on a node's HTTP port: the page at `/`, its static files, and the stream of updates. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { TLSSocket } from 'node:tls';
+import { refuseForeignHost } from '../../api/access/host-names.ts';
 import type { Caller, AccessRequirement, Peer } from '../../model/security/access.ts';
 import { type AccessControl, decide, OPEN_ACCESS } from '../../api/access/access-control.ts';
 import type { CallManagement } from '../../api/local-calls.ts';
@@ -13,7 +13,7 @@ import { callerOf } from '../../api/access/forwarded-caller.ts';
 import { type CertificateTime, certificateTime } from '../../io/tls/certificate-time.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
-import { foreignHost, isForeignScript } from './request-origin.ts';
+import { isForeignScript } from './request-origin.ts';
 import { listHeldResources } from './held-resources.ts';
 import { MemberVitals } from './member-vitals.ts';
 import { OtherConsoles } from './other-consoles.ts';
@@ -275,10 +275,8 @@ export class Console {
     const isAllowed = path === CALL_PATH ? method === 'POST' : method === 'GET' || method === 'HEAD';
     if (!isAllowed) return NOT_ALLOWED;
     if (DATA_PATHS.includes(path) || path === LOGIN_PATH) {
-      // Over TLS, a node can only be reached under the names in its certificate.
-      const foreign =
-        request.socket instanceof TLSSocket ? undefined : foreignHost(headers.host, this.#options.ownNames);
-      if (foreign !== undefined) return unknownName(foreign);
+      const foreign = refuseForeignHost(request, this.#options.handle, this.#options.ownNames);
+      if (foreign !== undefined) return foreign;
       if (isForeignScript(headers)) return headers['sec-fetch-site'] === undefined ? OTHER_ORIGIN : CROSS_SITE;
     }
     const caller = this.#callerOf(request);
@@ -408,15 +406,6 @@ const SAFE_HEADERS: Readonly<Record<string, string>> = {
   'Referrer-Policy': 'no-referrer',
   'Cross-Origin-Resource-Policy': 'same-origin',
 };
-
-function unknownName(name: string): Result {
-  const shown = name.replace(/[^\w.-]/g, '?').slice(0, 100);
-  const body =
-    `the console is not served under the host name ${shown}, because anyone could point ` +
-    "that name at this node. Use the node's IP address or its host name without " +
-    `the domain, or start the node with --console-name ${shown}\n`;
-  return { status: 421, body };
-}
 
 function sendText(response: ServerResponse, { status, body }: Result): number {
   // The page polls in the background, and a Basic challenge would open the login dialog for each of those requests.

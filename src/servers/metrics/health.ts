@@ -4,11 +4,10 @@ import { isReplicating } from '../../model/health/member-facts.ts';
 import { findConditions } from '../../model/health/rules.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import { storeProblem } from '../../model/health/store-problem.ts';
-import { ownHttpAddress, TAG_HEALTH } from '../../model/gossip/tags.ts';
+import { ownHttpAddress, TAG_HEALTH, TAG_EP_METRICS } from '../../model/gossip/tags.ts';
 import type { Families, Reading } from './families.ts';
 import { type ClusterFacts, spareVoters } from '../../model/health/cluster-facts.ts';
 import { clusterFactsOf, nameSamples, problemSamples } from './problems.ts';
-import { TAG_EP_METRICS } from './service-discovery.ts';
 
 /** The fields of a node's report for which it exports a gauge with the label `peer`. */
 const PEER_GAUGES: readonly (readonly [field: NodeList, name: string, help: string])[] = [

@@ -14,6 +14,7 @@ import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import { type AccessControl, OPEN_ACCESS } from '../../api/access/access-control.ts';
+import { refuseForeignHost } from '../../api/access/host-names.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { HEADER_MAP, HEADER_REASON } from '../../routing/shared/route-headers.ts';
 import { AUTHENTICATE, maySeeAll, tokenExpiry, checkPageAccess } from '../../api/access/page-access.ts';
@@ -55,6 +56,8 @@ export interface HttpServerOptions {
   readonly leaselessMs?: number;
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
+  /** The public host names under which pages are served without TLS, besides the one that the node publishes. */
+  readonly ownNames?: readonly string[];
   readonly console?: ExtraPages | undefined;
 }
 
@@ -225,11 +228,15 @@ class RunningServer implements HttpServer {
     return true;
   }
 
-  async #pageFor(path: HttpPath, { headers, socket, url = '/' }: IncomingMessage): Promise<Page> {
-    const { access = OPEN_ACCESS, identity } = this.#options;
+  async #pageFor(path: HttpPath, request: IncomingMessage): Promise<Page> {
+    const { headers, socket, url = '/' } = request;
+    const { access = OPEN_ACCESS, handle, identity, ownNames } = this.#options;
     const peer = (): Peer => peerOf(socket, identity);
-    if (path === '/readyz' && !maySeeAll(access, peer, headers)) return minimalReadyPage(this.#sources);
-    const refused = isProbe(path) ? undefined : await checkPageAccess(access, peer, headers, path);
+    const foreign = refuseForeignHost(request, handle, ownNames);
+    // Load balancers send the service's public name in their health checks.
+    if (path === '/readyz' && (foreign !== undefined || !maySeeAll(access, peer, headers)))
+      return minimalReadyPage(this.#sources);
+    const refused = isProbe(path) ? undefined : (foreign ?? (await checkPageAccess(access, peer, headers, path)));
     if (refused !== undefined) return { ...refused, contentType: 'text/plain; charset=utf-8' };
     const query = url.slice(pathnameOf(url).length + 1);
     const caller = { tokenExpiresAt: tokenExpiry(access, peer, headers), usesTls: 'encrypted' in socket, query };

@@ -7,14 +7,13 @@ import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { markDispensable, type MemberFacts, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
 import type { MemberStatus } from '../../model/gossip/member.ts';
 import type { MemberView, NodeView } from '../../model/node/node-view.ts';
-import { ownHttpAddress, TAG_OWN_HTTP, TAG_ROLE } from '../../model/gossip/tags.ts';
+import { ownHttpAddress, TAG_EP_METRICS, TAG_OWN_HTTP, TAG_ROLE } from '../../model/gossip/tags.ts';
 
 export interface ScrapeTarget {
   readonly targets: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
 }
 
-export const TAG_EP_METRICS = 'ep.metrics';
 /**
  * The accepted label values. Tags come from other nodes, so their values are restricted to a fixed set before they are
  * used as labels.
@@ -22,15 +21,13 @@ export const TAG_EP_METRICS = 'ep.metrics';
 const KINDS: readonly string[] = ['voter', 'non-voter', 'non-member'];
 
 /**
- * Returns all members that publish the named endpoint, or by default `ep.metrics` or their own HTTP endpoint, except
+ * Returns all members that publish the named endpoint, or by default their own metrics, except
  * those that have left. Failed members stay listed so that `up == 0` alerts can fire, unless another node has taken
  * over their address.
  */
 export function scrapeTargets(view: NodeView, endpoint?: string): ScrapeTarget[] {
   const addressOf = ({ tags }: MemberView): string | undefined =>
-    validAddress(
-      endpoint === undefined ? (tags.get(TAG_EP_METRICS) ?? ownHttpAddress(tags)) : tags.get(endpointTag(endpoint)),
-    );
+    validAddress(endpoint === undefined ? ownMetricsAddress(tags) : tags.get(endpointTag(endpoint)));
   const taken = new Set(view.members.flatMap((member) => (member.status === 'alive' ? addressOf(member) : [])));
   return view.members.flatMap((member) => {
     const target = isGone(member.status) ? undefined : addressOf(member);
@@ -47,13 +44,23 @@ export function scrapeTargets(view: NodeView, endpoint?: string): ScrapeTarget[]
   });
 }
 
+/** A node serves its metrics on its HTTP port, whatever its application publishes. Other members choose their address. */
+function ownMetricsAddress(tags: ReadonlyMap<string, string>): string | undefined {
+  const [http, metrics] = [ownHttpAddress(tags), tags.get(TAG_EP_METRICS)];
+  return KINDS.includes(tags.get(TAG_ROLE) ?? '') ? (http ?? metrics) : (metrics ?? http);
+}
+
 /**
- * Returns the applications that have published their own server as `http`. Their `node_kind` keeps the alerts from
- * taking them for nodes, because they may have no metrics.
+ * Returns the applications that have published their own server as `metrics`, or else as `http`. Their `node_kind` keeps
+ * the alerts from taking them for nodes, because they may have no metrics.
  */
 export function httpApplications(view: NodeView): ScrapeTarget[] {
-  const members = view.members.filter(({ tags }) => tags.has(TAG_OWN_HTTP) && !tags.has(TAG_EP_METRICS));
-  return scrapeTargets({ ...view, members }, 'http').map(({ targets, labels }) => ({
+  const targetsOf = (endpoint: string, isApplication: (tags: ReadonlyMap<string, string>) => boolean): ScrapeTarget[] =>
+    scrapeTargets({ ...view, members: view.members.filter(({ tags }) => isApplication(tags)) }, endpoint);
+  return [
+    ...targetsOf('metrics', (tags) => tags.get(TAG_EP_METRICS) !== ownMetricsAddress(tags)),
+    ...targetsOf('http', (tags) => tags.has(TAG_OWN_HTTP) && !tags.has(TAG_EP_METRICS)),
+  ].map(({ targets, labels }) => ({
     targets,
     labels: { ...labels, node_kind: 'application' },
   }));

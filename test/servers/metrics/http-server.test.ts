@@ -15,7 +15,7 @@ import {
 } from '../../../src/servers/metrics/http-server.ts';
 import type { MetricsSource } from '../../../src/servers/metrics/metrics-source.ts';
 import { ScrapeList } from '../../../src/servers/metrics/scrape-list.ts';
-import { scrapeTargets } from '../../../src/servers/metrics/service-discovery.ts';
+import { httpApplications, scrapeTargets } from '../../../src/servers/metrics/service-discovery.ts';
 import type { NodeState } from '../../../src/model/node/node-state.ts';
 import type { NodeView } from '../../../src/model/node/node-view.ts';
 import { TAG_ENTITIES } from '../../../src/model/gossip/tags.ts';
@@ -264,6 +264,28 @@ describe('http: the server', () => {
   });
 });
 
+describe('http: host names', () => {
+  it('serves no details under a name that anyone could point at the node', async () => {
+    const handle = new FakeNodeHandle(
+      fakeView({ id: 'n1', members: [{ name: 'n1', tags: { 'ep.http': 'n1.example.com:7950' } }] }),
+    );
+    const { server } = await serve(handle, { metrics: sampleMetrics(handle), ownNames: ['ops.example.com'] });
+    await using _ = server;
+    const get = (path: string, host: string): Promise<string> =>
+      raw(server.local.port, `GET ${path} HTTP/1.1\r\nHost: ${host}:7950\r\nConnection: close\r\n\r\n`);
+    for (const path of ['/metrics', '/sd', '/', '/?plain']) {
+      assert.match(await get(path, 'n1.example.org'), /^HTTP\/1.1 421 .*--console-name n1\.example\.org\n$/s, path);
+      for (const host of ['10.0.0.1', '[::1]', 'node1', 'n1.example.com', 'ops.example.com', 'a.b.svc.cluster.local'])
+        assert.match(await get(path, host), /^HTTP\/1.1 200 /, `${host}${path}`);
+    }
+    for (const path of ['/healthz', '/readyz']) {
+      const response = await get(path, 'shop.example.org');
+      assert.match(response, /^HTTP\/1.1 200 /);
+      assert.doesNotMatch(response, /n1/);
+    }
+  });
+});
+
 describe('http: Prometheus service discovery', () => {
   const view = fakeView({
     id: 'n1',
@@ -280,7 +302,13 @@ describe('http: Prometheus service discovery', () => {
     ],
   });
 
-  it('lists members by ep.metrics or else ep.http, except those that have left or been replaced', () => {
+  it("lists an application's endpoint named metrics beside its node", () => {
+    assert.deepEqual(httpApplications(view), [
+      { targets: ['10.0.0.2:9100'], labels: { cluster: 'demo', node: 'n2', node_kind: 'application' } },
+    ]);
+  });
+
+  it('lists nodes by their HTTP port and other members by ep.metrics, except those that have left or been replaced', () => {
     assert.deepEqual(
       scrapeTargets(view).map(({ targets, labels }) => [
         labels['node'],
@@ -290,7 +318,7 @@ describe('http: Prometheus service discovery', () => {
       ]),
       [
         ['n1', '10.0.0.1:7950', 'voter', 'demo'],
-        ['n2', '10.0.0.2:9100', 'voter', 'demo'],
+        ['n2', '10.0.0.2:7950', 'voter', 'demo'],
         ['n3', '[fd00::3]:7950', 'non-voter', 'demo'],
         ['n4', '10.0.0.4:7950', 'voter', 'demo'],
         ['n6', 'db.internal:9187', 'unknown', 'demo'],

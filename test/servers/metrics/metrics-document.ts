@@ -40,7 +40,7 @@ Every node serves these metrics at \`/metrics\` on its HTTP endpoint (\`--http-e
 text format or, if the scraper requests it, as OpenMetrics. Values are read at scrape time, apart from [what nodes observe](health.md#what-nodes-observe).
 Units are seconds, bytes and plain counts. Label values come from small fixed sets, or name the task sets, or at most 100 queues and 100 schedules. \`--metrics none\` disables metrics.
 
-Prometheus needs only one address: \`/sd\` on any node lists every member's own HTTP endpoint, or its \`ep.metrics\` if it publishes one, with the
+Prometheus needs only one address: \`/sd\` on any node lists every member's own HTTP endpoint, with the
 labels \`cluster\`, \`node\` and \`node_kind\`. A failed member stays in the list, so that \`up == 0\` reports it, until it is marked as
 left (\`serf force-leave\`) or gossip reaps it. After a restart, a node also lists previously known members.
 A failed member that the cluster [no longer needs](health.md#dead-members) also has the label \`node_needed="false"\`.
