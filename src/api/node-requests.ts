@@ -29,7 +29,7 @@ import type { ShardSettings } from '../model/shards/shard-settings.ts';
 import type { TimingChange } from '../model/cluster/timing.ts';
 import { kvRequest } from './kv/kv-arguments.ts';
 import type { KvDone } from './kv/kv-errors.ts';
-import { count, endpoint, number, timingChange } from './shared-checks.ts';
+import { checkTagChange, count, endpoint, number, timingChange } from './shared-checks.ts';
 
 export interface PermitRequest {
   /** The name of the holder, from 1 to 64 bytes long. The same name is needed to release the permit. */
@@ -136,10 +136,15 @@ const settingsChange: Check = optionFields({
   resize: optional(kinds({ begin: fields({ to: count }), done: fields({}), abort: fields({}) })),
 });
 
+const tagChange: Check = (value, name) => {
+  if (value instanceof Map) checkTagChange(value.keys(), (key) => value.get(key));
+  mapOf(optional(text))(value, name);
+};
+
 /** The checks for each request's input. */
 const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
   join: { addresses: listOf(endpoint), replay: booleanValue },
-  setTags: { tags: mapOf(optional(text)) },
+  setTags: { tags: tagChange },
   gossip: { request: gossipRequest },
   kv: {
     request: kvRequest,

@@ -23,6 +23,7 @@ import {
   shardIn,
 } from '../model/shards/shard-hash.ts';
 import type { ShardId } from '../model/ids.ts';
+import { TagsTooLargeError } from './handle-errors.ts';
 
 export const count: Check = wholeNumber();
 export const number: Check = kind('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
@@ -39,6 +40,21 @@ export const endpointName: Check = (value, name) => {
   text(value, name);
   kind('the name of an endpoint, such as "shop"', (given) => given !== '' && given !== 'ep.')(value, name);
 };
+
+/** A change may also remove every tag, and the node applies the exact limit. */
+const TAG_CHANGE_LENGTH_MAX = 512_000;
+
+/** Rejects a change that is far too large before it is copied to the node's thread, whose heap it could exhaust. */
+export function checkTagChange(names: Iterable<unknown>, valueOf: (name: string) => unknown): void {
+  let length = 0;
+  for (const name of names) {
+    if (!isText(name)) return;
+    const value = valueOf(name);
+    length += name.length + (isText(value) ? value.length : 0) + 2;
+    if (length > TAG_CHANGE_LENGTH_MAX)
+      throw new TagsTooLargeError(`the tags are too large: the change has more than ${TAG_CHANGE_LENGTH_MAX} bytes`);
+  }
+}
 
 const NUMBERING = { shardCount: optional(wholeNumber()) };
 /** Any object with a `shardCount` identifies a set, such as a shard that a hook has received. */

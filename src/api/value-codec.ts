@@ -22,7 +22,7 @@ export class EncodingError extends Error {
 
 /** Encodes a value of at most `bytesMax` bytes. Error messages refer to the value as `name`. */
 export function encodeValue(value: unknown, name: string, bytesMax: number): string {
-  const text = encode(value, [name], bytesMax);
+  const text = encode(value, { path: [name], bytesMax, used: 0 });
   if (text.length * 3 > bytesMax && Buffer.byteLength(text) > bytesMax) throw tooLarge(name, bytesMax);
   return text;
 }
@@ -39,49 +39,98 @@ export function containsNaN(text: string): boolean {
 
 type Path = (string | number)[];
 
-function encode(value: unknown, path: Path, bytesMax: number): string {
+interface Encoding {
+  readonly path: Path;
+  readonly bytesMax: number;
+  /** A lower bound on the size of the result, to which each part is added before it is encoded. */
+  used: number;
+}
+
+/** A decimal digit holds less than this many bits. */
+const BITS_PER_DIGIT = 3.33;
+/** A bigint of this size fills a request of the default maximum size. The time to print it grows faster than its size. */
+const BIGINT_BITS_MAX = 5_250_000;
+/** Appending is faster than joining, but takes 32 bytes of heap for each part, however short. */
+const APPENDED_LENGTH_MAX = 65_536;
+/** The length of `[0,0]`. */
+const ENTRY_BYTES_MIN = 5;
+
+function checkFits({ path, bytesMax, used }: Encoding, bytes: number): void {
+  if (used + bytes > bytesMax) throw tooLarge(String(path[0]), bytesMax);
+}
+
+function reserve(encoding: Encoding, bytes: number): void {
+  checkFits(encoding, bytes);
+  encoding.used += bytes;
+}
+
+function encode(value: unknown, encoding: Encoding): string {
   switch (typeof value) {
     case 'string':
+      return encodeString(value, encoding);
     case 'boolean':
-      return JSON.stringify(value);
+      return String(value);
     case 'number':
       if (Object.is(value, -0)) return '-0';
       return Number.isFinite(value) ? String(value) : `{"$":"number","v":"${value}"}`;
     case 'bigint':
-      return `{"$":"bigint","v":"${value}"}`;
+      return `{"$":"bigint","v":"${digitsOf(value, encoding)}"}`;
     case 'undefined':
       return '{"$":"undefined"}';
     case 'object':
-      return value === null ? 'null' : encodeObject(value, path, bytesMax);
+      return value === null ? 'null' : encodeObject(value, encoding);
     default:
-      throw unsupported(path, `a ${typeof value}`);
+      throw unsupported(encoding.path, `a ${typeof value}`);
   }
 }
 
-function encodeObject(value: object, path: Path, bytesMax: number): string {
+function encodeString(value: string, encoding: Encoding): string {
+  reserve(encoding, value.length);
+  return JSON.stringify(value);
+}
+
+/** Converting millions of bits to digits takes seconds, but truncating them is fast. */
+function digitsOf(value: bigint, encoding: Encoding): string {
+  const bitsLeft = Math.ceil((encoding.bytesMax - encoding.used + 1) * BITS_PER_DIGIT);
+  if (BigInt.asIntN(bitsLeft, value) !== value) throw tooLarge(String(encoding.path[0]), encoding.bytesMax);
+  if (bitsLeft > BIGINT_BITS_MAX && BigInt.asIntN(BIGINT_BITS_MAX, value) !== value)
+    throw new EncodingError('size', `${encoding.path[0]} has a bigint of more than ${BIGINT_BITS_MAX} bits`);
+  return String(value);
+}
+
+function encodeObject(value: object, encoding: Encoding): string {
+  const { path } = encoding;
   if (path.length > DEPTH_MAX) throw unsupported(path.slice(0, 5), `circular, or nested over ${DEPTH_MAX} levels deep`);
   const prototype = Object.getPrototypeOf(value) as object | null;
   if (prototype === REFERENCE_PROTOTYPE) throw unsupported(path, 'a reference to an entity', "the entity's key");
   const kind = prototype === null || Object.getPrototypeOf(prototype) === null ? 'Object' : classOf(value, prototype);
-  const tagged = (content: unknown): string => `{"$":"${kind}","v":${encode(content, path, bytesMax)}}`;
   switch (kind) {
     case 'Array':
-      return `[${encodeMembers(value, (value as unknown[]).keys(), path, bytesMax)}]`;
-    case 'Object':
-      if (prototype === null) return `${tagged(Object.entries(value)).slice(0, -1)},"bare":1}`;
-      if (Object.hasOwn(value, '$')) return tagged(Object.entries(value));
-      return `{${encodeMembers(value, Object.keys(value), path, bytesMax)}}`;
+      return `[${encodeMembers(value, (value as unknown[]).keys(), encoding)}]`;
+    case 'Object': {
+      const keys = Object.keys(value);
+      if (prototype !== null && !Object.hasOwn(value, '$')) return `{${encodeMembers(value, keys, encoding)}}`;
+      checkFits(encoding, keys.length * ENTRY_BYTES_MIN);
+      const text = tagged(kind, Object.entries(value), encoding);
+      return prototype === null ? `${text.slice(0, -1)},"bare":1}` : text;
+    }
     case 'Map':
     case 'Set':
-      return tagged([...(value as Iterable<unknown>)]);
+      checkFits(encoding, (value as Set<unknown>).size * (kind === 'Map' ? ENTRY_BYTES_MIN : 1));
+      return tagged(kind, [...(value as Iterable<unknown>)], encoding);
     case 'Date':
-      return tagged((value as Date).getTime());
+      return tagged(kind, (value as Date).getTime(), encoding);
     case 'Buffer':
     case 'Uint8Array':
-      return tagged(Buffer.from(value as Uint8Array).toString('base64'));
+      checkFits(encoding, (value as Uint8Array).length);
+      return tagged(kind, Buffer.from(value as Uint8Array).toString('base64'), encoding);
     default:
       throw unsupported(path, `an instance of ${kind === '' ? 'a class' : kind}`);
   }
+}
+
+function tagged(kind: string, content: unknown, encoding: Encoding): string {
+  return `{"$":"${kind}","v":${encode(content, encoding)}}`;
 }
 
 /** Classes are compared by name, because Jest runs tests in a context that has its own built-in classes. */
@@ -99,18 +148,26 @@ function addsNothing(object: object): boolean {
   return Reflect.ownKeys(object).every((key) => key === 'constructor');
 }
 
-function encodeMembers(value: object, keys: Iterable<string | number>, path: Path, bytesMax: number): string {
+function encodeMembers(value: object, keys: Iterable<string | number>, encoding: Encoding): string {
+  const { path, used } = encoding;
   let text = '';
+  let joined: string[] | undefined;
+  let length = 0;
   for (const key of keys) {
-    if (text !== '') text += ',';
-    if (typeof key === 'string') text += `${JSON.stringify(key)}:`;
+    let part = typeof key === 'string' ? `${encodeString(key, encoding)}:` : '';
     path.push(key);
     const member = (value as Record<string | number, unknown>)[key];
-    text += member === undefined && !(key in value) ? '{"$":"undefined","hole":1}' : encode(member, path, bytesMax);
+    part += member === undefined && !(key in value) ? '{"$":"undefined","hole":1}' : encode(member, encoding);
     path.pop();
-    if (text.length > bytesMax) throw tooLarge(String(path[0]), bytesMax);
+    if (used + length > APPENDED_LENGTH_MAX) joined ??= length === 0 ? [] : [text];
+    if (joined === undefined) text += length === 0 ? part : `,${part}`;
+    else joined.push(part);
+    length += part.length + 1;
+    // Replace what the member has reserved with its actual length.
+    encoding.used = used;
+    reserve(encoding, length);
   }
-  return text;
+  return joined?.join() ?? text;
 }
 
 const REVIVERS: ReadonlyMap<unknown, (content: never) => unknown> = new Map<string, (content: never) => unknown>([

@@ -14,6 +14,18 @@ export class InvalidArgumentError extends FunkError {
   readonly code = 'FUNK_INVALID_ARGUMENT';
 }
 
+/** The request or its result is too large. The request had no effect. */
+export class TooLargeError extends FunkError {
+  readonly code = 'FUNK_TOO_LARGE';
+}
+
+/**
+ * No method accepts more characters or bytes in one value, or more items in one collection. Larger arguments are
+ * rejected before they are scanned or copied, which could exhaust the heap. The methods apply their exact limits later.
+ */
+export const VALUE_LENGTH_MAX: number = 16 * 1024 * 1024;
+const ITEMS_MAX = 200_000;
+
 /** Throws {@link InvalidArgumentError} if the value is invalid. The message refers to the value as `name`. */
 export type Check = (value: unknown, name: string) => void;
 
@@ -30,15 +42,15 @@ export function checkCall(checks: ArgumentChecks, ...values: readonly unknown[])
 
 // Checks for single values.
 
-/**
- * Matches an unpaired surrogate, which is rejected because it is not a valid character and would be replaced during
- * UTF-8 encoding.
- */
-const UNPAIRED_SURROGATE = /[\ud800-\udfff]/u;
+function checkLength(length: number, name: string): void {
+  if (length > VALUE_LENGTH_MAX) throw new TooLargeError(`${name} is too large: it has ${length} bytes or more`);
+}
 
 export const text: Check = (value, name) => {
   if (typeof value !== 'string') throw invalidArgument(name, 'text', value);
-  if (UNPAIRED_SURROGATE.test(value))
+  checkLength(value.length, name);
+  // UTF-8 encoding would replace an unpaired surrogate.
+  if (!value.isWellFormed())
     throw new InvalidArgumentError(
       `${name} contains an unpaired surrogate, which is not valid Unicode: pass bytes instead`,
     );
@@ -47,7 +59,10 @@ export const text: Check = (value, name) => {
 export function textUpTo(bytesMax: number): Check {
   return (value, name) => {
     // A UTF-16 code unit takes at most three bytes.
-    if (typeof value === 'string' && 3 * value.length > bytesMax && Buffer.byteLength(value) > bytesMax)
+    if (
+      isText(value) &&
+      (value.length > bytesMax || (3 * value.length > bytesMax && Buffer.byteLength(value) > bytesMax))
+    )
       throw invalidArgument(name, `text of at most ${bytesMax} bytes`, value);
     text(value, name);
   };
@@ -55,7 +70,7 @@ export function textUpTo(bytesMax: number): Check {
 
 /** Accepts a value to be sent or stored. Strings are encoded as UTF-8. */
 export const textOrBytes: Check = (value, name) => {
-  if (value instanceof Uint8Array) return;
+  if (value instanceof Uint8Array) return checkLength(value.length, name);
   if (typeof value !== 'string') throw invalidArgument(name, 'text or bytes (Uint8Array)', value);
   text(value, name);
 };
@@ -79,7 +94,7 @@ export const anything: Check = () => undefined;
 /** Creates a check from a predicate, for values that no other check covers. */
 export function kind(what: string, isGood: (value: unknown) => boolean): Check {
   return (value, name) => {
-    if (!isGood(value)) throw invalidArgument(name, what, value);
+    if ((isText(value) && value.length > VALUE_LENGTH_MAX) || !isGood(value)) throw invalidArgument(name, what, value);
   };
 }
 
@@ -109,18 +124,36 @@ export function either(what: string, ...choices: readonly (readonly [(value: unk
   };
 }
 
+function checkCount(count: number, name: string): void {
+  if (count > ITEMS_MAX) throw new TooLargeError(`${name} is too large: it has ${count} items`);
+}
+
+/** Adds up the strings in a collection, which can hold one long string many times. */
+function addLength(sum: number, item: unknown, name: string): number {
+  const length = sum + (isText(item) ? item.length : 0);
+  checkLength(length, name);
+  return length;
+}
+
 export function listOf(check: Check): Check {
   return (value, name) => {
     if (!Array.isArray(value)) throw invalidArgument(name, 'an array', value);
+    checkCount(value.length, name);
     // Use a loop, because forEach skips holes.
-    for (let at = 0; at < value.length; at++) check(value[at], `${name}[${at}]`);
+    for (let at = 0, length = 0; at < value.length; at++) {
+      length = addLength(length, value[at], name);
+      check(value[at], `${name}[${at}]`);
+    }
   };
 }
 
 export function mapOf(check: Check): Check {
   return (value, name) => {
     if (!(value instanceof Map)) throw invalidArgument(name, 'a Map', value);
+    checkCount(value.size, name);
+    let length = 0;
     for (const [key, one] of value) {
+      length = addLength(addLength(length, key, name), one, name);
       text(key, `a key of ${name}`);
       check(one, `${name}.get(${JSON.stringify(key)})`);
     }
@@ -130,7 +163,12 @@ export function mapOf(check: Check): Check {
 export function recordOf(check: Check): Check {
   return (value, name) => {
     if (!isObject(value)) throw invalidArgument(name, 'an object', value);
-    for (const [key, one] of Object.entries(value)) {
+    const keys = Object.keys(value);
+    checkCount(keys.length, name);
+    let length = 0;
+    for (const key of keys) {
+      const one = value[key];
+      length = addLength(addLength(length, key, name), one, name);
       text(key, `a name in ${name}`);
       check(one, `${name}.${key}`);
     }
@@ -169,13 +207,18 @@ function invalidArgument(name: string, what: string, value: unknown): InvalidArg
 }
 
 const SHOWN_MAX = 40;
+/** Printing a bigint takes seconds if it has millions of digits. */
+const SHOWN_BITS_MAX = 128;
 
 export function describeValue(value: unknown): string {
   switch (typeof value) {
     case 'string':
+      // Even a slice makes V8 join the parts of a concatenated string.
+      if (value.length > VALUE_LENGTH_MAX) return `text of ${value.length} characters`;
       return JSON.stringify(value.length > SHOWN_MAX ? `${value.slice(0, SHOWN_MAX)}…` : value);
-    case 'number':
     case 'bigint':
+      return BigInt.asIntN(SHOWN_BITS_MAX, value) === value ? String(value) : 'a huge bigint';
+    case 'number':
     case 'boolean':
     case 'undefined':
       return String(value);

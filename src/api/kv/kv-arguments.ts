@@ -90,9 +90,14 @@ interface KvChecks {
 
 /**
  * Creates the checks. `part` validates keys and values, `rest` wraps the check for each field that has a default, and
- * `object` checks the fields of an operation or a comparison.
+ * `object` checks the fields of an operation or a comparison, and `parts` a list of them.
  */
-function createKvChecks(part: Check, rest: (check: Check) => Check, object: typeof fields): KvChecks {
+function createKvChecks(
+  part: Check,
+  rest: (check: Check) => Check,
+  object: typeof fields,
+  parts: typeof listOf,
+): KvChecks {
   const operation = (checks: ArgumentChecks): Check => object({ kind: anything, ...checks });
   const flag = rest(booleanValue);
   const range = { key: part, rangeEnd: rest(part) };
@@ -105,18 +110,27 @@ function createKvChecks(part: Check, rest: (check: Check) => Check, object: type
     target: oneOf('version', 'createRevision', 'modRevision', 'value'),
     operand: anything,
   });
-  const compares = listOf((value, name) => {
+  const compares = parts((value, name) => {
     comparison(value, name);
     const { target, operand } = value as KvCompareInput;
     (target === 'value' ? part : count)(operand, `${name}.operand`);
   });
-  const operations = listOf(kinds({ put, delete: remove, range: operation(query) }));
+  const operations = parts(kinds({ put, delete: remove, range: operation(query) }));
   const txn = operation({ compares, success: operations, failure: rest(operations) });
   return { compares, operations, mutation: kinds({ put, delete: remove, txn }), query };
 }
 
-const given: KvChecks = createKvChecks(textOrBytes, optional, optionFields);
-const complete: KvChecks = createKvChecks(bytes, (check) => check, fields);
+/** Checks the length first, because every part of a transaction can have a large value. */
+function limitedListOf(check: Check): Check {
+  const list = listOf(check);
+  return (value, name) => {
+    if (Array.isArray(value)) checkPartCount(value.length);
+    list(value, name);
+  };
+}
+
+const given: KvChecks = createKvChecks(textOrBytes, optional, optionFields, limitedListOf);
+const complete: KvChecks = createKvChecks(bytes, (check) => check, fields, listOf);
 
 const writeId: Check = fields({ session: count, seq: count });
 
@@ -200,13 +214,17 @@ function measure(part: KvMutationInput | KvOperationInput | KvCompareInput): num
   if (part.kind !== 'txn') return sizeOf(part.key) + sizeOf(part.kind === 'put' ? part.value : part.rangeEnd);
   let size = 0;
   for (const list of [part.compares, part.success, part.failure ?? []]) {
-    if (list.length > KV_TXN_PARTS_MAX)
-      throw new InvalidKvRequestError(
-        `too many comparisons or operations in a transaction: ${list.length}, but the limit is ${KV_TXN_PARTS_MAX}`,
-      );
+    checkPartCount(list.length);
     for (const one of list) size += measure(one);
   }
   return size;
+}
+
+function checkPartCount(length: number): void {
+  if (length > KV_TXN_PARTS_MAX)
+    throw new InvalidKvRequestError(
+      `too many comparisons or operations in a transaction: ${length}, but the limit is ${KV_TXN_PARTS_MAX}`,
+    );
 }
 
 function sizeOf(part: KvBytes = EMPTY_BYTES): number {

@@ -1,9 +1,12 @@
 /** Errors returned by the key-value store. Each has a stable `code`. */
+import { TooLargeError } from '../../base/arguments.ts';
 import { unreachable } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
 import type { KvResponse, KvRefusal, KvReply, KvStateRefusal } from '../../model/kv/kv.ts';
 import type { StoreResponse } from '../../model/kv/store-request.ts';
 import { OutcomeUnknownError, RefusedError, StoppedError, StorageShortError } from '../handle-errors.ts';
+
+export { TooLargeError };
 
 /**
  * No leader was found in time (four seconds by default), or the leader lost its leadership. The request had no effect.
@@ -15,11 +18,6 @@ export class NoLeaderError extends FunkError {
 /** Too many requests are pending in the client, the node or the log. The request had no effect, so retry it later. */
 export class BusyError extends FunkError {
   readonly code = 'FUNK_BUSY';
-}
-
-/** The request or its result is too large. The request had no effect. */
-export class TooLargeError extends FunkError {
-  readonly code = 'FUNK_TOO_LARGE';
 }
 
 /** The store has reached its size limit, and the request had no effect. Delete some keys before retrying. */

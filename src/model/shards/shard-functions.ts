@@ -2,6 +2,7 @@
  * The two functions that map a key to its shard. Neither may ever change, because that would change the owner of nearly
  * every key. shard-hash.ts selects the one that a cluster was created with.
  */
+import { describeValue } from '../../base/arguments.ts';
 import { FunkError } from '../../base/errors.ts';
 import { crc64IsoOfBytes, crc64IsoOfText } from '../../base/crc64.ts';
 import { murmur32OfBytes, murmur32OfText, murmur32OfWords } from '../../base/murmur3.ts';
@@ -78,5 +79,5 @@ function checkInteger(key: number | bigint): void {
   if (typeof key !== 'number' && typeof key !== 'bigint')
     throw new ShardKeyError(`the key must be text, bytes or an integer, not ${key === null ? 'null' : typeof key}`);
   if (key < 0 || (typeof key === 'number' ? !Number.isSafeInteger(key) : key > UINT64_MAX))
-    throw new ShardKeyError(`${String(key)} is not an integer from 0 to 2^53 - 1 (bigint: 2^64 - 1)`);
+    throw new ShardKeyError(`${describeValue(key)} is not an integer from 0 to 2^53 - 1 (bigint: 2^64 - 1)`);
 }

@@ -15,7 +15,7 @@ import {
   wholeNumber,
 } from '../../base/arguments.ts';
 import type { MethodChecks } from '../../api/checked-methods.ts';
-import { endpointName } from '../../api/shared-checks.ts';
+import { checkTagChange, endpointName } from '../../api/shared-checks.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { LOGGER } from '../log/application-logger.ts';
@@ -39,6 +39,11 @@ const published: Check = either('{ port } or { host, port }', [
   ),
 ]);
 
+const tagChange: Check = (value, name) => {
+  if (isObject(value)) checkTagChange(Object.keys(value), (key) => value[key]);
+  recordOf(optional(text))(value, name);
+};
+
 const shardHooks: ArgumentChecks = {
   logger: optional(LOGGER),
   onRelease: optional(callback),
@@ -61,7 +66,7 @@ export const NODE_ARGUMENTS: MethodChecks<FunkNode> = {
   rejecting: {
     ready: { options: optional(optionFields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) })) },
     setEndpoint: { name: endpointName, endpoint: optional(published) },
-    setTags: { tags: recordOf(optional(text)) },
+    setTags: { tags: tagChange },
   },
   throwing: {
     endpoints: { name: endpointName },

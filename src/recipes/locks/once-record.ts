@@ -9,15 +9,15 @@ import { decodeText, encodeText } from '../store/store.ts';
 
 const ENCODED_VALUE = 0xff;
 const NOT_STORED = 0xfe;
-/** Ends the encoding of a huge value early. The store's own limit on a request is usually lower. */
-const ENCODED_BYTES_MAX: number = 64 * 1024 * 1024;
-const UNPAIRED_SURROGATE = /\p{Surrogate}/u;
+/** The largest `--max-request-bytes`, which ends the encoding of a huge value early. */
+const ENCODED_BYTES_MAX: number = 10 * 1024 * 1024;
 
 /** A job's result, or the reason why it could not be stored. */
 export type OnceRecord = { readonly result: unknown } | { readonly problem: string };
 
 export function formatResult(result: unknown): Uint8Array {
-  if (typeof result === 'string' && !UNPAIRED_SURROGATE.test(result)) return encodeText(result);
+  if (typeof result === 'string' && result.length <= ENCODED_BYTES_MAX && result.isWellFormed())
+    return encodeText(result);
   try {
     return marked(ENCODED_VALUE, encodeValue(result, 'result', ENCODED_BYTES_MAX));
   } catch (error) {
