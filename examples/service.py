@@ -4,7 +4,7 @@ Start one funknode program for each process, with `--wait-for-app --tag ep.users
 
     sudo apt install python3-aiohttp python3-grpcio python3-protobuf protobuf-compiler
     protoc -I proto --python_out=examples funk/v1/ownership.proto funk/v1/node.proto
-    python3 examples/service.py 10.0.0.1:8080 127.0.0.1:7948 [CREDENTIAL_FILE]
+    python3 examples/service.py 10.0.0.1:8080 127.0.0.1:7948 [CREDENTIAL]
 """
 
 import asyncio
@@ -123,13 +123,11 @@ def refusal(status: int, reason: str) -> web.Response:
     return web.Response(status=status, text=f"{reason}\n", headers={"funknode-reason": reason})
 
 
-async def main(
-    listen: str = "127.0.0.1:8080", node: str = "127.0.0.1:7948", credential_file: str | None = None
-) -> None:
+async def main(listen: str = "127.0.0.1:8080", node: str = "127.0.0.1:7948", credential: str | None = None) -> None:
     drain_seconds: asyncio.Queue[int] = asyncio.Queue()
     for name, seconds in ((signal.SIGINT, 0), (signal.SIGTERM, DRAIN_SECONDS)):
         asyncio.get_running_loop().add_signal_handler(name, drain_seconds.put_nowait, seconds)
-    worker = Worker(node, credential_file, tenants=[])
+    worker = Worker(node, credential, tenants=[])
     async with aiohttp.ClientSession(
         # A request on a reused connection could fail because the owner has just closed it.
         connector=aiohttp.TCPConnector(force_close=True),

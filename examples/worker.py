@@ -4,7 +4,7 @@ Start one funknode program for each worker. docs/guides/other-languages.md expla
 
     sudo apt install python3-grpcio python3-protobuf protobuf-compiler
     protoc -I proto --python_out=examples funk/v1/ownership.proto
-    python3 examples/worker.py 127.0.0.1:7948 [CREDENTIAL_FILE]
+    python3 examples/worker.py 127.0.0.1:7948 [CREDENTIAL]
 """
 
 import asyncio
@@ -14,6 +14,7 @@ import sys
 import time
 from collections.abc import Awaitable, Callable, Hashable
 from functools import partial
+from pathlib import Path
 
 import grpc
 
@@ -217,22 +218,25 @@ def shards_in(message):
     return {(group.shard_count, number): group.epoch for group in message.groups for number in group.shards}
 
 
-def open_channel(address, credential_file):
-    """`credential_file` is the file that `funkctl login` writes for a secured cluster."""
-    if credential_file is None:
+def open_channel(address, credential):
+    """In a secured cluster, `credential` is the file from `funkctl login`, or a directory from `funkctl certificate`."""
+    if credential is None:
         return grpc.aio.insecure_channel(address)
-    with open(credential_file, encoding="utf-8") as file:
-        credential = json.load(file)
-    pems = ("".join(credential["authorities"]), credential["key"], credential["certificate"])
-    return grpc.aio.secure_channel(address, grpc.ssl_channel_credentials(*(pem.encode() for pem in pems)))
+    path = Path(credential)
+    if path.is_dir():
+        pems = [(path / name).read_bytes() for name in ("ca.crt", "tls.key", "tls.crt")]
+    else:
+        login = json.loads(path.read_bytes())
+        pems = [pem.encode() for pem in ("".join(login["authorities"]), login["key"], login["certificate"])]
+    return grpc.aio.secure_channel(address, grpc.ssl_channel_credentials(*pems))
 
 
 class Worker:
     """Stays attached to a node until it is stopped."""
 
-    def __init__(self, address: str, credential_file: str | None, tenants: list[str]) -> None:
+    def __init__(self, address: str, credential: str | None, tenants: list[str]) -> None:
         self.address = address
-        self.credential_file = credential_file
+        self.credential = credential
         self.tenants = tenants
         self.channel: grpc.aio.Channel | None = None
         self.attachment: Attachment | None = None
@@ -247,7 +251,7 @@ class Worker:
         retry_seconds = 0.1
         while not self.is_stopping:
             # A new channel connects at once, and presents the credential as it is now.
-            self.channel = open_channel(self.address, self.credential_file)
+            self.channel = open_channel(self.address, self.credential)
             self.attachment = Attachment(self.channel, self.tenants)
             try:
                 await self.attachment.run()
@@ -262,8 +266,8 @@ class Worker:
                 await self.channel.close(grace=1)
 
 
-async def main(address="127.0.0.1:7948", credential_file=None):
-    worker = Worker(address, credential_file, TENANTS)
+async def main(address="127.0.0.1:7948", credential=None):
+    worker = Worker(address, credential, TENANTS)
     for name in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(name, worker.stop)
     await worker.run()

@@ -1,5 +1,6 @@
 # Runs an application in any language, such as ../service.py, with a node beside it in each pod. It needs Kubernetes
 # 1.29 or later. Set the names of both images below, and run:
+# openssl rand -base64 32 | kubectl create secret generic shop --from-file secret=/dev/stdin
 # kubectl apply -f examples/deploy/kubernetes-sidecar.yaml
 apiVersion: v1
 kind: Service
@@ -79,6 +80,8 @@ spec:
             - --wait-for-app
             - --tag=ep.users=$(POD_IP):8080
           env:
+            - name: FUNKNODE_SECRET
+              valueFrom: { secretKeyRef: { name: shop, key: secret } }
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: POD_NAME
@@ -88,16 +91,16 @@ spec:
           ports:
             - { name: http, containerPort: 7950 }
           startupProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 60
           livenessProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
           # There is no CPU limit, because a leader that is throttled for 0.7 s loses its own lease.
@@ -110,10 +113,39 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+        # Writes the application's certificate before the application starts, and renews it every day.
+        - name: certificate
+          image: funknode
+          restartPolicy: Always
+          command:
+            - sh
+            - -c
+            - |
+              trap exit TERM
+              while true; do
+                if funkctl certificate /certificate; then sleep 86400 & else sleep 2 & fi
+                wait
+              done
+          env:
+            - name: FUNKNODE_SECRET
+              valueFrom: { secretKeyRef: { name: shop, key: secret } }
+          startupProbe:
+            exec: { command: [test, -s, /certificate/tls.key] }
+            periodSeconds: 1
+            failureThreshold: 120
+          resources:
+            requests: { cpu: 10m, memory: 16Mi }
+            limits: { memory: 256Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: certificate, mountPath: /certificate }
       containers:
         - name: shop
           image: shop-python
-          command: [python3, service.py, "$(POD_IP):8080", "$(POD_IP):7948"]
+          command: [python3, service.py, "$(POD_IP):8080", "$(POD_IP):7948", /certificate]
           env:
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
@@ -130,5 +162,8 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: certificate, mountPath: /certificate, readOnly: true }
       volumes:
         - { name: data, emptyDir: {} }
+        - { name: certificate, emptyDir: { medium: Memory } }

@@ -7,7 +7,7 @@ import { until } from '../../support/until.ts';
 import { attempt, guideBlock, guideCode, scenario, setUpPodman, sh } from '../scenario.ts';
 
 const GUIDE = 'kubernetes.md';
-const [BUILD = '', UP = ''] = guideBlock(GUIDE, 'podman build').trim().split('\n');
+const [BUILD = '', WRITE_SECRET = '', UP = ''] = guideBlock(GUIDE, 'podman build').trim().split('\n');
 const IN_DIRECTORY = 'cd /checkout/examples/deploy &&';
 const COMPOSE = `${IN_DIRECTORY} podman compose`;
 const NODES = ['node1', 'node2', 'node3'];
@@ -31,12 +31,12 @@ async function untilHealthy(): Promise<void> {
   }
 }
 
-/** Imports Debian's Prometheus, with the entry point of the official image, under the name that compose.yaml uses. */
+/** Imports Debian's Prometheus, with a shell as in the official image, under the name that compose.yaml uses. */
 async function importPrometheus(): Promise<void> {
   await sh(`mkdir prometheus
-    cp --parents --dereference /usr/bin/prometheus $(ldd /usr/bin/prometheus | grep -o '\\s/\\S*') prometheus/
-    tar -C prometheus -c . | podman import --quiet \\
-      --change 'ENTRYPOINT ["/usr/bin/prometheus", "--config.file=/etc/prometheus/prometheus.yml"]' \\
+    cp --parents --dereference /usr/bin/{prometheus,busybox} $(ldd /usr/bin/{prometheus,busybox} | grep -o '\\s/\\S*' | sort -u) prometheus/
+    for name in sh sleep timeout; do ln -s busybox prometheus/usr/bin/$name; done
+    tar -C prometheus -c . | podman import --quiet --change 'ENV PATH=/usr/bin' \\
       - "$(grep -o 'docker.io/prom/.*' /checkout/examples/deploy/compose.yaml)"`);
 }
 
@@ -82,6 +82,7 @@ scenario('a container stops on a SIGTERM that arrives while its node is starting
 
 scenario('compose.yaml forms a cluster that Prometheus scrapes, and that survives a kill and a restart', async () => {
   await importPrometheus();
+  await sh(`cd /checkout && ${WRITE_SECRET}`);
   await using up = new SpawnedProcess('bash', ['-ec', UP], { name: 'compose', cwd: '/checkout', detached: true });
   await up.waitUntil('a running node', () => /Operational/u.exec(up.output) ?? undefined, WAIT_MS);
   await untilHealthy();

@@ -44,10 +44,18 @@ async function untilHealthy(servers: readonly SystemdServer[], kind: Kind): Prom
   for (const server of servers) await untilPrinted(server, check, /State: +Operational.*Voters: +3: 1 can fail/su);
 }
 
-async function start(servers: Servers, moreSettings = ''): Promise<void> {
-  for (const server of servers) await server.write(SETTINGS, `${settings('bootstrap-expect: 5')}\n${moreSettings}\n`);
+async function start(servers: Servers): Promise<void> {
+  for (const server of servers) await server.write(SETTINGS, `${settings('bootstrap-expect: 5')}\n`);
   // One at a time, because `systemctl start` must not wait for the other nodes.
   for (const server of servers) await server.run(START);
+}
+
+async function startPlain(servers: Servers): Promise<void> {
+  const directory = '/etc/systemd/system/funknode.service.d';
+  await onEach(servers, `sudo mkdir -p ${directory}`);
+  for (const server of servers)
+    await server.write(`${directory}/override.conf`, `[Service]\n${guideCode(SERVERS, 'UnsetEnvironment')}\n`);
+  await start(servers);
 }
 
 async function startSecured(servers: Servers): Promise<void> {
@@ -56,14 +64,14 @@ async function startSecured(servers: Servers): Promise<void> {
   for (const server of others) await first.copyTo(server, SECRET);
   await onEach(servers, guideCode(SERVERS, 'chown funknode'));
   assert.deepEqual(await onEach(servers, `stat -c %a ${SECRET}`), ['600\n', '600\n', '600\n']);
-  await start(servers, guideCode(SERVERS, 'secret-file: '));
+  await start(servers);
   for (const server of servers) await untilPrinted(server, guideBlock(SERVERS, 'funkctl login'), /root/u);
 }
 
 async function install(servers: Servers, kind: Kind): Promise<void> {
   await onEach(servers, guideBlock(SERVERS, 'npm install -g'));
   await onEach(servers, guideBlock(SERVERS, 'funknode.service'));
-  await (kind === 'plain' ? start(servers) : startSecured(servers));
+  await (kind === 'plain' ? startPlain(servers) : startSecured(servers));
   await untilHealthy(servers, kind);
 }
 
