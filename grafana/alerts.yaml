@@ -447,6 +447,15 @@ groups:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The store uses more than 80% of its quota, mostly for history'
           description: 'Deleting keys frees nothing. Shorten --auto-compaction-retention, or raise --quota-backend-bytes. To discard the history now: etcdctl compact $(etcdctl get any -w fields | awk ''/^"Revision"/ {print $3}'')'
 
+      - alert: FunknodeEtcdNotCompacted
+        expr: >-
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="EtcdNotCompacted"})
+        for: 2m
+        labels: { severity: warning, problem: EtcdNotCompacted }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The history in the standalone etcd keeps growing, and will fill it'
+          description: 'The leader compacts only an etcd that has no other keys, and only if its user may read all keys and compact. Set etcd''s --auto-compaction-retention, or shorten it.'
+
       - alert: FunknodeNodeTooSmall
         expr: >-
           group by (job, namespace, cluster) (funknode:problem:alerting{problem="NodeTooSmall"})
@@ -659,7 +668,7 @@ groups:
       # A problem that newer nodes report, and that has no rule above.
       - alert: FunknodeProblem
         expr: >-
-          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeSilent|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutTasks|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|ClockSkew|MixedVersions|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|TasksFailing|TasksStalled|TaskListsDiffer|TasksUndeclared|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
+          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeSilent|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutTasks|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|ClockSkew|MixedVersions|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|EtcdNotCompacted|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|TasksFailing|TasksStalled|TaskListsDiffer|TasksUndeclared|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
         for: 2m
         labels: { severity: '{{ $labels.severity }}' }
         annotations:

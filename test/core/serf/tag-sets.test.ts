@@ -299,6 +299,7 @@ describe('tags that are too large for gossip', () => {
     const net = new SerfWorld(12);
     const tags = new Map([['big', 'a'.repeat(60_000)]]);
     const [a, b] = cluster(net, [{ tags: small('a') }, { tags }]) as [SerfNode, SerfNode];
+    net.run(5_000);
     const expression = '.*[a-z]{990}0';
     const parameters = { name: 'who', payload: new Uint8Array(0), tags: new Map([['big', expression]]) };
     const id = net.ask(a, (requestId) => ({ kind: 'query', requestId, query: 1, parameters }));
