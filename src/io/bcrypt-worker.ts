@@ -1,10 +1,11 @@
-/** The worker thread that verifies one password against a bcrypt hash, and then exits. */
+/** The worker thread that verifies or hashes one password with bcrypt, and then exits. */
 import { createRequire } from 'node:module';
 import { parentPort, workerData } from 'node:worker_threads';
-import type { BcryptCheck } from './bcrypt.ts';
+import type { BcryptJob } from './bcrypt.ts';
 
-const { compareSync } = createRequire(import.meta.url)('bcryptjs') as {
+const { compareSync, hashSync } = createRequire(import.meta.url)('bcryptjs') as {
   readonly compareSync: (password: string, hash: string) => boolean;
+  readonly hashSync: (password: string, cost: number) => string;
 };
-const { password, hash } = workerData as BcryptCheck;
-parentPort?.postMessage(compareSync(password, hash));
+const job = workerData as BcryptJob;
+parentPort?.postMessage('hash' in job ? compareSync(job.password, job.hash) : hashSync(job.password, job.cost));

@@ -2,11 +2,10 @@
 import { randomBytes } from 'node:crypto';
 import type { StoreContents } from '../../model/kv/store-contents.ts';
 import { isBcryptHash } from '../../model/security/bcrypt-hash.ts';
+import { hashBcrypt } from '../bcrypt.ts';
 
 const ROOT = 'root';
 const PASSWORD_BYTES = 24;
-/** etcd's default for `--bcrypt-cost`. */
-const BCRYPT_COST = 10;
 
 export interface EtcdUsers {
   readonly users: StoreContents['users'];
@@ -24,9 +23,8 @@ export async function usersForEtcd({ users: all, isAuthEnabled }: StoreContents)
   const root = users.find(({ name }) => name === ROOT);
   if (!isAuthEnabled || (root !== undefined && root.passwordHash !== '')) return { users, withoutPassword };
   const rootPassword = randomBytes(PASSWORD_BYTES).toString('hex');
-  const { hash } = (await import('bcryptjs')).default;
   const roles = [...new Set([...(root?.roles ?? []), ROOT])].sort();
-  const newRoot = { name: ROOT, passwordHash: await hash(rootPassword, BCRYPT_COST), roles };
+  const newRoot = { name: ROOT, passwordHash: await hashBcrypt(rootPassword), roles };
   return {
     users: [...users.filter((user) => user !== root), newRoot],
     withoutPassword: withoutPassword.filter((name) => name !== ROOT),
