@@ -46,7 +46,7 @@ services:
     image: funknode
     depends_on: [node1]
     env_file: secret.env
-    environment: { FUNKCTL_ENDPOINT: "node1,node2,node3" }
+    environment: { FUNKCTL_ENDPOINT: node1 }
     entrypoint: [timeout, "600", sh, -ec]
     command:
       - |
