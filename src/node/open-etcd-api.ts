@@ -6,9 +6,13 @@ import { effectiveRequestBytesMax } from '../config/options/client.ts';
 import { tls12Ciphers } from '../config/options/etcd-tls.ts';
 import { bindAny } from '../io/transport/bind.ts';
 import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
+import { machineNames } from '../io/platform/machine-names.ts';
 import { EtcdServer, type EtcdServerOptions } from '../servers/etcd-api/etcd-server.ts';
 
-type Dependencies = Omit<EtcdServerOptions, 'endpoint' | 'requestBytesMax' | 'progressIntervalMs' | 'clientPort'>;
+type Dependencies = Omit<
+  EtcdServerOptions,
+  'endpoint' | 'ownNames' | 'requestBytesMax' | 'progressIntervalMs' | 'clientPort'
+>;
 
 /** Adds a function that closes the server to `closers`, even if an additional address cannot be bound. */
 export async function openEtcdApi(
@@ -19,6 +23,7 @@ export async function openEtcdApi(
   const options = {
     ...dependencies,
     isOpen: config.endpoints.client.isOpen,
+    ownNames: [...config.consoleName, ...machineNames()],
     requestBytesMax: effectiveRequestBytesMax(config),
     txnPartsMax: config.maxTxnOps,
     progressIntervalMs: config.watchProgressNotifyInterval,

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
-import { ownHttpAddress, TAG_EP_METRICS } from '../../model/gossip/tags.ts';
+import { TAG_OWN_HTTP } from '../../model/gossip/tags.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { NodeHandle } from '../node-handle.ts';
 
@@ -46,11 +46,10 @@ export function refuseForeignHost(
   return { status: 421, body };
 }
 
-/** Returns true if `/sd` lists this node under the name. */
+/** Returns true if one of this node's endpoints has the name, as the addresses in `/sd` can. */
 function isPublished(name: string, { id, members }: NodeView): boolean {
-  const tags = members.find((member) => member.name === id)?.tags;
-  const addresses = tags === undefined ? [] : [ownHttpAddress(tags), tags.get(TAG_EP_METRICS)];
-  return addresses.some((address) => address !== undefined && hostName(address) === name);
+  const tags = members.find((member) => member.name === id)?.tags ?? [];
+  return [...tags].some(([tag, value]) => (tag.startsWith('ep.') || tag === TAG_OWN_HTTP) && hostName(value) === name);
 }
 
 /** Returns the host name without the port and brackets. */

@@ -1,6 +1,7 @@
 /** The server for etcd clients, which serves gRPC and HTTP/1.1 on the same port. */
 import type { Socket } from 'node:net';
 import type { AccessControl, Logins } from '../../api/access/access-control.ts';
+import { refuseForeignHost } from '../../api/access/host-names.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
@@ -14,7 +15,7 @@ import { GrpcServer } from '../../io/grpc/grpc-server.ts';
 import { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from './etcd-version.ts';
 import { healthMethods } from './health-service.ts';
-import { createGateway, type PageHandler } from './http/gateway.ts';
+import { createGateway, type GatewayOptions, type PageHandler } from './http/gateway.ts';
 import { healthPages } from './http/health-pages.ts';
 import { LeaderRequirement } from './leader-requirement.ts';
 import { ReplyHeader } from './reply-header.ts';
@@ -42,6 +43,8 @@ export interface EtcdServerOptions {
   readonly isOpen?: boolean | undefined;
   /** Renders the node's own metrics for the `/metrics` page. If this is undefined, the page is not served. */
   readonly metrics: (() => Promise<{ readonly contentType: string; readonly body: string }>) | undefined;
+  /** The public host names under which `/metrics` is served without TLS, besides those that the node publishes. */
+  readonly ownNames: readonly string[];
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
   readonly clientPort?: ClientPortTls;
@@ -97,7 +100,7 @@ export class EtcdServer {
     );
     this.#http = createGateway({
       methods,
-      pages: createPages(options, () => this.#renderMetrics(handle)),
+      ...this.#pageOptions(),
       requestBytesMax,
       access,
       identity,
@@ -169,9 +172,9 @@ export class EtcdServer {
 
   /** Serves only the health checks and metrics on an additional address, without a login. */
   async listenForMonitoring(endpoint: Endpoint, usesTls: boolean): Promise<void> {
-    const { handle, identity, failures } = this.#options;
+    const { identity, failures } = this.#options;
     const shared = { methods: new Map(), reportFailure: failures.reporter('etcd_http') };
-    const http = createGateway({ ...shared, pages: createPages(this.#options, () => this.#renderMetrics(handle)) });
+    const http = createGateway({ ...shared, ...this.#pageOptions() });
     const grpc = new GrpcServer({ ...shared, http, isPaced: true });
     this.#monitors.push({ grpc, http });
     await this.#addListener(this.#createListener(grpc, usesTls ? identity : undefined, false), endpoint);
@@ -199,6 +202,14 @@ export class EtcdServer {
   #identify(socket: Socket, identity: TlsIdentity | undefined): Peer {
     const peer = peerOf(socket, identity);
     return this.#onOpenPort.has(socket) ? { ...peer, isOnOpenPort: true } : peer;
+  }
+
+  #pageOptions(): Pick<GatewayOptions, 'pages' | 'refuseHost'> {
+    const { handle, ownNames } = this.#options;
+    return {
+      pages: createPages(this.#options, () => this.#renderMetrics(handle)),
+      refuseHost: (request) => refuseForeignHost(request, handle, ownNames),
+    };
   }
 
   async #renderMetrics(handle: NodeHandle): Promise<string> {

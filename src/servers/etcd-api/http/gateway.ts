@@ -46,6 +46,8 @@ export interface GatewayOptions extends HttpCallOptions {
   readonly requestBytesMax?: number;
   /** Controls access to the pages, which are public by default. The methods perform their own checks. */
   readonly access?: AccessControl;
+  /** Returns the error response if a page must not be served under the request's host name. */
+  readonly refuseHost?: (request: IncomingMessage) => Omit<Page, 'contentType'> | undefined;
 }
 
 /** The pages that do not require credentials, as in etcd. */
@@ -101,16 +103,19 @@ function route(options: GatewayOptions, request: IncomingMessage, response: Serv
 
 function sendPage(
   path: string,
-  { pages, access = OPEN_ACCESS, identity, reportFailure }: GatewayOptions,
-  { method, headers, socket, url = '' }: IncomingMessage,
+  { pages, access = OPEN_ACCESS, identity, refuseHost, reportFailure }: GatewayOptions,
+  request: IncomingMessage,
   response: ServerResponse,
 ): void {
+  const { method, headers, socket, url = '' } = request;
   const page = pages.get(path);
   if (page === undefined) return send(response, NOT_FOUND);
   if (method !== 'GET' && method !== 'HEAD') return send(response, NOT_ALLOWED);
   const allowed = async (): Promise<Page> => {
     const isOpen = OPEN_PAGES.test(path);
-    const refused = isOpen ? undefined : await checkPageAccess(access, () => peerOf(socket, identity), headers, path);
+    const refused = isOpen
+      ? undefined
+      : (refuseHost?.(request) ?? (await checkPageAccess(access, () => peerOf(socket, identity), headers, path)));
     if (refused === undefined) return await page(new URLSearchParams(url.slice(path.length)));
     if (refused.status === 401) response.setHeader('WWW-Authenticate', AUTHENTICATE);
     return { ...refused, contentType: TEXT };
