@@ -56,7 +56,8 @@ describe('a standalone etcd', { skip: skipWithout('etcd') || skipWithout('etcdct
     await using kv = connectKv(await node.endpoint(MANAGEMENT));
     const isReported = async (): Promise<boolean> =>
       (await funkctl(node, 'check')).stdout.includes('--auto-compaction-retention');
-    await putMany(kv, 800, 100 * 1024);
+    // The history is counted with each state image, whose interval varies from node to node.
+    for (let round = 0; round < 8 && !(await isReported()); round++) await putMany(kv, 320, 100 * 1024);
     assert.equal(await etcd.ask('get', 'other', '--rev=2', '--print-value-only'), 'old\n');
     await until('the history is reported', isReported, E2E_TIMEOUT_MS);
     const { dbSize, header } = await statusOf(etcd);
