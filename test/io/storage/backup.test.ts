@@ -166,7 +166,7 @@ describe('a backup file', () => {
     );
     const restored = readDirectory(folder);
     const imageOf = ({ log }: typeof restored): Buffer => Buffer.from(log.snapshot?.bytes ?? []);
-    assert.ok(imageOf(restored).equals(forcedState(logOfCopy(backup), undefined, first.getTime()).image));
+    assert.ok(imageOf(restored).equals(forcedState(logOfCopy(backup), backup.meta.clusterId, first.getTime()).image));
     await forceNewCluster(folder, undefined, { tokenFloor: second });
     const { image } = forcedState(restored.log, restored.clusterId, second.getTime());
     assert.ok(image.length > WHOLE_PARTS_MAX * PART_BYTES);

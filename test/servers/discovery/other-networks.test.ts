@@ -76,7 +76,7 @@ describe('the nodes on other networks', () => {
     assert.deepEqual(others.takeNewNodes(), [{ ...peer, kind: 'serf', reachedFrom: '10.1.0.5' }]);
     assert.deepEqual(
       others.peers(home, ({ endpoint }) => endpoint, 700),
-      [{ ...peer, instance: 'shop_serf_a', silentMs: 700, isStranded: true }],
+      [{ ...peer, instance: 'shop_serf_a', clusterId: undefined, silentMs: 700, isStranded: true }],
     );
     lan.now = 120_000;
     assert.deepEqual([sightings(), others.takeNewNodes()], [[], []]);

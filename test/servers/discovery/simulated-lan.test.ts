@@ -81,7 +81,15 @@ describe('a node on one network', () => {
     assert.deepEqual(node.gossip, ['10.0.0.1 8946']);
     const endpoint = { host: '10.0.0.1', port: 8946 };
     assert.deepEqual(discovery.peers(), [
-      { nodeId: 'a', instance: 'shop_serf_a', endpoint, silentMs: 1_000, isStranded: false, on: undefined },
+      {
+        nodeId: 'a',
+        instance: 'shop_serf_a',
+        endpoint,
+        clusterId: undefined,
+        silentMs: 1_000,
+        isStranded: false,
+        on: undefined,
+      },
     ]);
     await lan.pass(119_000);
     assert.deepEqual([node.gossip, discovery.stats(), node.log], [[], { found: 0, dropped: NO_DROPS }, []]);
@@ -323,7 +331,7 @@ describe('a node with several networks', () => {
       ],
     );
     const confirmations = await node.sends('query', 0, () => discovery.confirm(peers));
-    assert.deepEqual(confirmations.map(questionsOf), ['eth0: SRV shop_serf_c', 'eth1: SRV shop_serf_a']);
+    assert.deepEqual(confirmations.map(questionsOf), ['eth0: ANY shop_serf_c', 'eth1: ANY shop_serf_a']);
     await lan.pass(120_000);
     assert.deepEqual(discovery.peers(), []);
   });
