@@ -10,6 +10,7 @@ import { binaryText } from '../../base/bytes.ts';
 import type { History } from '../../model/ports/history.ts';
 import { AUTHENTICATE } from '../../api/access/page-access.ts';
 import { callerOf } from '../../api/access/forwarded-caller.ts';
+import { behindProxy } from '../../api/access/proxied-peer.ts';
 import { type CertificateTime, certificateTime } from '../../io/tls/certificate-time.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
@@ -190,7 +191,7 @@ export class Console {
     }
     if (path === '/console/stream') return this.#stream(request, response);
     if (path === CALL_PATH || path === '/console/caller') {
-      const peer = peerOf(request.socket, this.#options.identity);
+      const peer = this.#peerOf(request);
       if (path === CALL_PATH) return sendJson(response, await this.#calls.respond(request, peer));
       return sendJson(response, { status: 200, body: await this.#calls.callerOf(request, peer) });
     }
@@ -212,7 +213,7 @@ export class Console {
 
   /** Returns the vitals of the members named in the query string, for example `?name=n1&name=n2`. */
   #readVitals(request: IncomingMessage): Promise<object> {
-    const peer = peerOf(request.socket, this.#options.identity);
+    const peer = this.#peerOf(request);
     return this.#vitals.collect(parseQuery(request).getAll('name'), (name) =>
       this.#calls.statusOf(name, request, peer),
     );
@@ -298,9 +299,12 @@ export class Console {
     return { status: 401, body: `Access denied: ${refusal.reason}.\n\n${LOGIN_HELP}` };
   }
 
-  #callerOf({ socket, headers }: IncomingMessage): Caller {
-    const peer: Peer = peerOf(socket, this.#options.identity);
-    return callerOf(peer, (name) => headers[name]?.toString());
+  #peerOf({ socket, headers }: IncomingMessage): Peer {
+    return behindProxy(peerOf(socket, this.#options.identity), headers, this.#access);
+  }
+
+  #callerOf(request: IncomingMessage): Caller {
+    return callerOf(this.#peerOf(request), (name) => request.headers[name]?.toString());
   }
 
   #stream(request: IncomingMessage, response: ServerResponse): number {

@@ -4,6 +4,7 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { hostName } from '../../api/access/host-names.ts';
+import { isProxied } from '../../api/access/proxied-peer.ts';
 import { isLoopback } from '../../model/endpoint.ts';
 
 /**
@@ -17,9 +18,6 @@ export function isForeignScript({ origin, host, 'sec-fetch-site': site }: Incomi
   return origin !== undefined && hostOf(origin) !== host;
 }
 
-/** Headers that indicate a proxied request. The original client of such a request could be anywhere. */
-const PROXY_HEADERS: readonly string[] = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
-
 /**
  * Returns true if the browser runs on this machine or connects through a tunnel to it, and contacts the node directly.
  */
@@ -27,7 +25,7 @@ export function isLoopbackCaller({ socket, headers }: Pick<IncomingMessage, 'soc
   const { host = '', origin } = headers;
   const address = (socket.remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/i, '');
   if (!isLoopback(address) || !isLoopback(hostName(host))) return false;
-  if (PROXY_HEADERS.some((name) => headers[name] !== undefined)) return false;
+  if (isProxied(headers)) return false;
   // Check the origin as well, because a proxy on this machine may have rewritten the Host header to the node's name.
   return origin === undefined || hostOf(origin) === host;
 }

@@ -44,8 +44,6 @@ export interface GatewayOptions extends HttpCallOptions {
   readonly pages: ReadonlyMap<string, PageHandler>;
   /** The maximum size of a request in protobuf encoding. Default: 1.5 MiB. */
   readonly requestBytesMax?: number;
-  /** Controls access to the pages, which are public by default. The methods perform their own checks. */
-  readonly access?: AccessControl;
   /** Returns the error response if a page must not be served under the request's host name. */
   readonly refuseHost?: (request: IncomingMessage) => Omit<Page, 'contentType'> | undefined;
 }

@@ -4,6 +4,8 @@ import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { type AccessControl, OPEN_ACCESS } from '../../../api/access/access-control.ts';
+import { behindProxy } from '../../../api/access/proxied-peer.ts';
 import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
 import type { CallTally } from '../../../io/grpc/call-tally.ts';
 import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
@@ -30,6 +32,8 @@ export interface HttpCallOptions {
   readonly identity?: TlsIdentity | undefined;
   /** Identifies the remote end of a connection. Default: by its certificate. */
   readonly identify?: (socket: Socket) => Peer;
+  /** Controls access to the pages, which are public by default. The methods perform their own checks. */
+  readonly access?: AccessControl;
   readonly reportFailure: ReportFailure;
 }
 
@@ -62,7 +66,7 @@ export class HttpCall implements GrpcCall {
     path: keyof Methods,
     request: IncomingMessage,
     response: ServerResponse,
-    { identity, identify, reportFailure }: HttpCallOptions,
+    { identity, identify, access = OPEN_ACCESS, reportFailure }: HttpCallOptions,
     tally?: CallTally,
   ) {
     this.#tally = tally;
@@ -70,7 +74,7 @@ export class HttpCall implements GrpcCall {
     this.#reportFailure = reportFailure;
     this.path = path;
     this.metadata = toMetadata(request);
-    this.peer = identify?.(request.socket) ?? peerOf(request.socket, identity);
+    this.peer = behindProxy(identify?.(request.socket) ?? peerOf(request.socket, identity), request.headers, access);
     this.#response = response;
     this.#isStream = METHODS[path].streams !== '';
     response.on('close', () => {
