@@ -7,10 +7,10 @@ const createResource = (): AsyncResource => new AsyncResource('funknode', OPTION
 // A framework can load this module during a request, and no runtime has an API for an empty context.
 const empty: { resource: AsyncResource } = { resource: createResource() };
 
-// Node.js keeps the stores under the second of these symbols, or under the first with `--no-async-context-frame`.
+// Node.js keeps the stores under symbols whose names depend on its version and on `--no-async-context-frame`. The only
+// other symbols hold the resource's IDs.
 for (const key of Object.getOwnPropertySymbols(empty.resource))
-  if (key.description === 'kResourceStore' || key.description === 'context_frame')
-    Reflect.set(empty.resource, key, undefined);
+  if (key.description?.endsWith('async_id_symbol') !== true) Reflect.set(empty.resource, key, undefined);
 
 // Bun and Deno keep them in a private field, so the resource is replaced in a callback that they run without a context.
 // That happens sooner than a node can start.
