@@ -37,7 +37,10 @@ export interface ClaimResult {
   readonly last: KvResult | undefined;
 }
 
-type PlannedClaim = Omit<Claim, 'value' | 'token'>;
+interface PlannedClaim extends Omit<Claim, 'value' | 'token'> {
+  /** The attempt log as the claim writes it, which no other claim does. */
+  readonly written: Uint8Array;
+}
 
 /** Reads the items' attempt logs, and stores them in the items. */
 export async function readLogs(context: Context, keys: QueueKeys, items: readonly ListedItem[]): Promise<void> {
@@ -72,8 +75,9 @@ export async function claimItems(
     const log = finalError === undefined ? claimedLog(previous.log) : previous.log;
     compares.push(created(taken, 0), created(item, createRevision), unchanged(logKey, previous.kv?.modRevision ?? 0));
     reads.push(getting(item));
-    writes.push(putting(taken, me, session.lease), putting(logKey, formatLog(log)));
-    return { id, attempt: log.attempts, finalError, log, previous, seat, session };
+    const written = formatLog({ ...log, claim: session.newKey('') });
+    writes.push(putting(taken, me, session.lease), putting(logKey, written));
+    return { id, attempt: log.attempts, finalError, log, previous, seat, session, written };
   });
   let claims: readonly (Claim | undefined)[] = [];
   let token: Revision | undefined;
@@ -122,15 +126,16 @@ export async function undoClaim(
   return 0;
 }
 
-/** Undoes a claim whose response never arrived, if it has taken effect. Never rejects. */
+/**
+ * Undoes a claim whose response never arrived, if it has taken effect. Otherwise, another consumer may have delivered the
+ * item with the same attempt number and lost its lease since, and that attempt must remain counted. Never rejects.
+ */
 async function undoDoubtfulClaim(context: Context, keys: QueueKeys, claim: PlannedClaim): Promise<void> {
-  const { id, session, previous } = claim;
-  const read = () => readEach(context, [keys.attempts + id, keys.taken + id]);
+  const read = () => readEach(context, [keys.attempts + claim.id]);
   // If the store rejects the read, the attempt remains counted.
-  const [log, taken] = (await retryDuringOutage(context, read).catch(() => undefined)) ?? [];
-  if (log?.version !== (previous.kv?.version ?? 0) + 1 || compareBytes(log.value, formatLog(claim.log)) !== 0) return;
-  if (taken === undefined || taken.lease === session.lease)
-    await undoClaim(context, keys, { ...claim, token: log.modRevision });
+  const [log] = (await retryDuringOutage(context, read).catch(() => undefined)) ?? [];
+  if (log?.version !== (claim.previous.kv?.version ?? 0) + 1 || compareBytes(log.value, claim.written) !== 0) return;
+  await undoClaim(context, keys, { ...claim, token: log.modRevision });
 }
 
 async function readEach({ store }: Context, keys: readonly string[]): Promise<(KeyValue | undefined)[]> {

@@ -26,6 +26,8 @@ export interface AttemptLog {
   readonly isReleased?: boolean;
   /** Whether the item has failed for good, but could not be moved to the list of failed items. */
   readonly isFinal?: boolean;
+  /** Identifies the claim that has written this log, for a consumer that has missed the response. */
+  readonly claim?: string;
 }
 
 /** A log as it was read from the store. `kv` is undefined if the item has none. */
