@@ -19,16 +19,36 @@ export interface PostgresPool {
 /** A pool from the package `pg`, or one that is derived from it. */
 interface PgPool {
   readonly totalCount: number;
-  query(query: string | { readonly text: string; readonly query_timeout: number }): ReturnType<PostgresPool['query']>;
+  query(query: string | PgQuery): ReturnType<PostgresPool['query']>;
+  connect(): Promise<PgClient>;
   on?(event: 'error' | 'acquire', listener: (client: PgClient) => void): void;
   end(): Promise<void>;
 }
 
+interface PgQuery {
+  readonly text: string;
+  readonly values?: readonly unknown[];
+  readonly query_timeout: number;
+}
+
 interface PgClient {
+  query(query: PgQuery): ReturnType<PostgresPool['query']>;
+  release(isBroken: boolean): void;
+  on(event: 'error', listener: () => void): void;
+  off(event: 'error', listener: () => void): void;
   on(event: 'notice', listener: (notice: { readonly routine?: string }) => void): void;
 }
 
-export type SqlValue = string | number | null | readonly SqlValue[];
+export type SqlValue = string | number | null | readonly SqlValue[] | Confidential;
+
+/** A `text[]` that must not appear in a query's text, which server logs, `pg_stat_activity` and tracers record. */
+export class Confidential {
+  readonly texts: readonly (string | null)[];
+
+  constructor(texts: readonly (string | null)[]) {
+    this.texts = texts;
+  }
+}
 
 /** SQLSTATE codes for bad data, a failed login, a missing database or privilege, an exceeded limit and a full disk. */
 const PERMANENT_ERROR = /^(?:22|28|3D|3F|42|54)[0-9A-Z]{3}$|^53100$/;
@@ -37,6 +57,8 @@ const CLIENT_TIMEOUT_MS = 10_000;
 const POOL_SIZE = 10;
 /** Starts each query, so that the check can tell them from those of the application. */
 const MARK = '/* funknode */';
+const SETTINGS: string = `SET LOCAL statement_timeout = ${SERVER_TIMEOUT_MS}; SET LOCAL client_min_messages = warning`;
+const SETTING = 'funknode.value';
 const STANDBY_IS_DOWN = 'FN001';
 
 /**
@@ -132,16 +154,54 @@ export class PostgresQueries {
   async #send(text: string, values: readonly SqlValue[]): Promise<readonly unknown[]> {
     // Other drivers do not necessarily accept two statements in one query.
     const pool = this.#pgPool;
-    if (pool === undefined) return (await this.#pool.query(`${MARK} ${text}`, [...values])).rows;
-    const statement = text.replace(/\$(\d+)/g, (_, number: string) => toLiteral(values[Number(number) - 1] ?? null));
-    const settings = `SET LOCAL statement_timeout = ${SERVER_TIMEOUT_MS}; SET LOCAL client_min_messages = warning`;
+    if (pool === undefined) {
+      const parameters = values.map((value) => (value instanceof Confidential ? value.texts : value));
+      return (await this.#pool.query(`${MARK} ${text}`, parameters)).rows;
+    }
+    const confidential = values.filter((value) => value instanceof Confidential);
+    const statement = text.replace(/\$(\d+)/g, (_, number: string) =>
+      toExpression(values[Number(number) - 1] ?? null, confidential),
+    );
     const canceledBefore = CANCELED_WAITS.get(pool);
-    // With a shorter timeout of its own, the pool would replace waiting connections before the check has found them.
-    const results = await pool.query({ text: `${MARK} ${settings}; ${statement}`, query_timeout: CLIENT_TIMEOUT_MS });
+    const results = await (confidential.length === 0
+      ? pool.query(toQuery(`${SETTINGS}; ${statement}`))
+      : queryConfidentially(pool, statement, confidential));
     // The pool does not say which connection ran the query. It is safe to treat another query as uncertain too.
     if (CANCELED_WAITS.get(pool) !== canceledBefore)
       throw new Error('the wait for a synchronous standby was canceled, so the commit may not be replicated');
-    return [results].flat().at(-1)?.rows ?? [];
+    return [results].flat().at(confidential.length === 0 ? -1 : 0)?.rows ?? [];
+  }
+}
+
+/** With a shorter timeout of its own, the pool would replace waiting connections before the check has found them. */
+function toQuery(text: string): PgQuery {
+  return { text: `${MARK} ${text}`, query_timeout: CLIENT_TIMEOUT_MS };
+}
+
+/**
+ * Passes the values as parameters, through settings of the transaction. The statement itself cannot have parameters,
+ * because it must be sent together with the commit. A process that was paused in between would keep its rows locked.
+ */
+async function queryConfidentially(
+  pool: PgPool,
+  statement: string,
+  values: readonly Confidential[],
+): ReturnType<PostgresPool['query']> {
+  const client = await pool.connect();
+  // The failure of the connection also rejects the query, but the event would end a process that has no listener.
+  const ignore = (): void => undefined;
+  client.on('error', ignore);
+  let isBroken = true;
+  try {
+    const stores = values.map((_, at) => `set_config('${SETTING}${at}', $${at + 1}, true) IS NULL`);
+    await client.query(toQuery(`BEGIN; ${SETTINGS}`));
+    await client.query({ ...toQuery(`SELECT ${stores.join()}`), values: values.map(({ texts }) => texts) });
+    const results = await client.query(toQuery(`${statement}; COMMIT`));
+    isBroken = false;
+    return results;
+  } finally {
+    client.off('error', ignore);
+    client.release(isBroken);
   }
 }
 
@@ -168,9 +228,10 @@ function watchPool(pool: PgPool): void {
 }
 
 /** The escape syntax does not depend on `standard_conforming_strings`. */
-function toLiteral(value: SqlValue): string {
+function toExpression(value: SqlValue, confidential: readonly Confidential[]): string {
   if (value === null) return 'NULL';
-  if (typeof value === 'object') return `ARRAY[${value.map(toLiteral).join()}]`;
+  if (value instanceof Confidential) return `current_setting('${SETTING}${confidential.indexOf(value)}')`;
+  if (typeof value === 'object') return `ARRAY[${value.map((one) => toExpression(one, confidential)).join()}]`;
   return typeof value === 'number' ? `(${value})` : `E'${value.replace(/['\\]/g, '$&$&')}'`;
 }
 

@@ -1,7 +1,7 @@
 /** Keeps entities in the PostgreSQL table `funknode_entities`, which it creates if necessary. */
 import { randomInt, randomUUID } from 'node:crypto';
 import { withTimeLimit } from '../../api/abortable.ts';
-import { type PostgresPool, PostgresQueries, type SqlValue } from './postgres-queries.ts';
+import { Confidential, type PostgresPool, PostgresQueries, type SqlValue } from './postgres-queries.ts';
 import type { Change, Due, Row, RowVersion, EntityStore } from './store.ts';
 
 /** The lock is needed because concurrent `CREATE TABLE IF NOT EXISTS` statements can fail. */
@@ -106,7 +106,9 @@ export class PostgresStore implements EntityStore {
     const rows = await this.#query(WRITE, [
       changes.map(({ entity }) => entity),
       changes.map(({ from }) => from.version),
-      ...(['token', 'dueAt', 'meta', 'state'] as const).map((column) => changes.map(({ to }) => to?.[column] ?? null)),
+      ...(['token', 'dueAt'] as const).map((column) => changes.map(({ to }) => to?.[column] ?? null)),
+      // The receipts in `meta` contain the results of calls.
+      ...(['meta', 'state'] as const).map((column) => new Confidential(changes.map(({ to }) => to?.[column] ?? null))),
       version,
     ]);
     const written = new Set(rows.map(({ entity }) => entity));

@@ -31,6 +31,21 @@ describe('entities in PostgreSQL', { skip: skipWithoutPostgres() || skipWithout(
     await until('check names the nodes', async () => /failing on n2/.test(await shop.ctl('check').catch(String)));
   });
 
+  it('keep the state and the results out of the text of queries', async (t) => {
+    const { url, sql } = await start(t);
+    await using shop = new Shop(url);
+    await shop.start('n1');
+    await sql(`CREATE TABLE queries (query text);
+      CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
+        'BEGIN INSERT INTO queries VALUES (current_query()); RETURN NULL; END';
+      CREATE TRIGGER note AFTER UPDATE ON funknode_entities EXECUTE FUNCTION note()`);
+    assert.equal(await shop.ask('n1', 'call', 'Wallet', 'a', 'add', 7_654_321), 7_654_321);
+    assert.match(JSON.stringify(await sql('SELECT state FROM funknode_entities')), /7654321/);
+    const queries = JSON.stringify(await sql('TABLE queries'));
+    assert.match(queries, /UPDATE funknode_entities/);
+    assert.doesNotMatch(queries, /7654321/);
+  });
+
   it('leave a node that alone cannot reach the database, and stay if none can', async (t) => {
     const postgres = await start(t);
     const bouncer = await startPgBouncer(postgres);
