@@ -62,7 +62,7 @@ export class Caller {
   /** Resolves with the encoded result. `run` is the method that makes the call. */
   call(target: Target, options: CallOptions, run?: MethodRun): Promise<string> {
     if (run?.isAbandoned === true) throw new EntityError('FUNK_TIMED_OUT', 'the calling method has been abandoned');
-    if (run === undefined || run.hasEnded) return this.#start(target, options, NO_CHAIN).then(({ payload }) => payload);
+    if (run === undefined) return this.#start(target, options, NO_CHAIN).then(({ payload }) => payload);
     const chain = [...run.job.request.chain, run.id];
     if (chain.length > CHAIN_LENGTH_MAX)
       throw new EntityError('FUNK_TOO_LARGE', `calls between entities are nested over ${CHAIN_LENGTH_MAX} levels deep`);

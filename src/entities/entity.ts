@@ -15,7 +15,8 @@ if (!(SHARED_RUNS in globalThis)) Object.defineProperty(globalThis, SHARED_RUNS,
 
 /**
  * The method run from which the current code descends. It may have ended. It is only a hint, because a connection or a
- * timer that a method has created keeps this context, even if a pool then uses it for the callbacks of other code.
+ * timer that a method has created keeps this context, even if a pool then uses it for the callbacks of other code. It
+ * attributes errors, and never decides what a call means.
  */
 export const RUNS: AsyncLocalStorage<MethodRun | undefined> = Reflect.get(globalThis, SHARED_RUNS);
 
@@ -39,7 +40,7 @@ const WAIT_FOR_OPTIONS: Check = optional(optionFields({ continueOnTimeout: optio
 
 /**
  * The base class of entities. A subclass keeps its data in a field named `state`, which is saved after each call that
- * changes it. If you add a top-level field to the initial `state`, saved entities get its value too. The methods can be
+ * changes it. If you add a field to the initial `state`, saved entities get its value too. The methods can be
  * called from any node, except for these optional hooks:
  *
  * - `onActivate()` runs after the state has been loaded, before the first call.
@@ -58,7 +59,10 @@ export class Entity {
     return this.#key;
   }
 
-  /** Works like the result of `entities()`. Use it to call other entities on behalf of the running method. */
+  /**
+   * Works like the result of `entities()`, but makes nested calls: they belong to the entity's running method, and take
+   * effect once even if that method runs again. It and its references fail while no method is running.
+   */
   protected get entities(): Entities {
     return runOf(this, 'entities').entities;
   }

@@ -1,6 +1,14 @@
 /** The object that `entities()` returns. It checks arguments, and creates references. */
 import { pageByKey, readEntityPages } from '../api/entity-pages.ts';
-import { checkCall, finiteMilliseconds, optional, signal, text, wholeNumber } from '../base/arguments.ts';
+import {
+  checkCall,
+  finiteMilliseconds,
+  InvalidArgumentError,
+  optional,
+  signal,
+  text,
+  wholeNumber,
+} from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { EntityCounts } from '../model/workloads/entity-counts.ts';
 import type { EntityPage, EntityRecord } from '../model/workloads/entity-requests.ts';
@@ -9,7 +17,7 @@ import type { CallOptions } from './caller.ts';
 import { watchIfNested } from './hosting/containment.ts';
 import type { Entities, EntityDetails, EntityInfo, EntityListOptions } from './entities.ts';
 import type { MethodRun } from './hosting/method-run.ts';
-import { type Entity, type EntityClass, type EntityRef, RUNS } from './entity.ts';
+import { type Entity, type EntityClass, type EntityRef, RUNNING } from './entity.ts';
 import { EntityError } from './errors.ts';
 import { PAYLOAD_BYTES_MAX } from './calls/messages.ts';
 import { operate } from './operations.ts';
@@ -24,12 +32,12 @@ const NOT_METHODS: readonly unknown[] = ['then', 'toJSON', 'constructor', 'asymm
 
 export class PublicEntities implements Entities {
   readonly #runtime: EntityRuntime;
-  /** The method that has obtained this object as `this.entities`. */
-  readonly #run: MethodRun | undefined;
+  /** The entity whose `this.entities` this object is, or undefined for the result of `entities()`. */
+  readonly #owner: Entity | undefined;
 
-  constructor(runtime: EntityRuntime, run?: MethodRun) {
+  constructor(runtime: EntityRuntime, owner?: Entity) {
     this.#runtime = runtime;
-    this.#run = run;
+    this.#owner = owner;
   }
 
   get<Instance extends Entity>(
@@ -43,7 +51,7 @@ export class PublicEntities implements Entities {
     const get = (_target: object, method: string | symbol): unknown =>
       typeof method === 'symbol' || NOT_METHODS.includes(method)
         ? undefined
-        : (...args: unknown[]) => watchIfNested(this.#call(entity, method, args, options), this.#callerOf(entity));
+        : (...args: unknown[]) => watchIfNested(this.#call(entity, method, args, options), this.#run);
     return new Proxy(Object.create(REFERENCE_PROTOTYPE) as object, { get }) as EntityRef<Instance>;
   }
 
@@ -72,7 +80,7 @@ export class PublicEntities implements Entities {
   async delete(Class: EntityClass | string, key: string): Promise<boolean> {
     checkCall({ key: text }, key);
     const className = this.#nameOf(Class);
-    const run = this.#callerOf(`${className}/${key}`);
+    const run = this.#caller();
     return (await operate(this.#runtime, { kind: 'delete', className, key }, run)).records.length > 0;
   }
 
@@ -97,19 +105,24 @@ export class PublicEntities implements Entities {
   async #call(entity: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
     const payload = encodeValue(args, 'arguments', PAYLOAD_BYTES_MAX);
     const target = { kind: 'call', entity, method, payload } as const;
-    return decodeValue(await this.#runtime.caller.call(target, options, this.#callerOf(entity)));
+    return decodeValue(await this.#runtime.caller.call(target, options, this.#caller()));
   }
 
-  /** Returns the method that is calling `entity`, if there is one. */
-  #callerOf(entity: string): MethodRun | undefined {
-    if (this.#run?.hasEnded === false) return this.#run;
-    const hinted = RUNS.getStore();
-    if (hinted === undefined || hinted.isAbandoned) return hinted;
-    if (this.#run !== undefined && hinted.instance === this.#run.instance) return hinted;
-    // A method may also use the result of `entities()`. But so may other code, in a callback of a connection that the
-    // method has opened, so the context alone must not fail the call as a cycle.
-    const isSameEntity = hinted.runtime === this.#runtime && hinted.job.request.entity === entity;
-    return hinted.hasEnded || isSameEntity ? undefined : hinted;
+  /**
+   * The method whose nested calls this object makes. The async context must not decide that: a pool runs other code's
+   * callbacks in the context of the method that opened its connection, and their calls would then count as repeats.
+   */
+  get #run(): MethodRun | undefined {
+    return this.#owner && RUNNING.get(this.#owner);
+  }
+
+  #caller(): MethodRun | undefined {
+    const run = this.#run;
+    if (run !== undefined || this.#owner === undefined) return run;
+    throw new InvalidArgumentError(
+      "this.entities and its references make calls only while one of the entity's methods is running, but the method " +
+        'has ended or was abandoned; in a timer or a listener, use the result of entities()',
+    );
   }
 
   #nameOf(Class: EntityClass | string): string {

@@ -1,12 +1,13 @@
 /** What one call leaves behind for the next. `test/habits/` has the cases that entities share with other APIs. */
 import assert from 'node:assert/strict';
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import type { EntityRef } from '../../src/entities.ts';
 import { gate } from './gate.ts';
 
 const storage = new AsyncLocalStorage<string>();
@@ -17,6 +18,13 @@ const [{ Entity }, { startEntities }] = await storage.run('the loader', () =>
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
+
+class Counter extends Entity {
+  state = 0;
+  add(): number {
+    return ++this.state;
+  }
+}
 
 describe('entities', () => {
   it('run all application code in an empty async context, even after enterWith', async (t) => {
@@ -98,6 +106,77 @@ describe('entities', () => {
     await assert.rejects(cart.callItself(), { code: 'FUNK_CALL_CYCLE' });
   });
 
+  it("apply every call through the application's object, even in the context of an alarm that is retried", async (t) => {
+    const results: number[] = [];
+    let pool = new AsyncResource('pool');
+    let attempts = 0;
+    let opened = gate();
+    let mayEnd = gate();
+    class Report extends Entity {
+      schedule(): void {
+        this.setAlarm(0);
+      }
+      async onAlarm(): Promise<void> {
+        pool = new AsyncResource('pool');
+        opened.open();
+        await mayEnd.opened;
+        if (++attempts === 1) throw new Error('not yet');
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Counter, Report }, { size: 1 });
+    const app = on(cluster.leader);
+    await app.get(Report, 'daily').schedule();
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await Promise.all([cluster.advance(1_500), opened.opened]);
+      for (let call = 0; call < 3; call++) results.push(await pool.runInAsyncScope(app.get(Counter, 'hits').add));
+      mayEnd.open();
+      [opened, mayEnd] = [gate(), gate()];
+    }
+    assert.deepEqual([results, (await app.inspect(Counter, 'hits'))?.state], [[1, 2, 3, 4, 5, 6], 6]);
+  });
+
+  it('nest the calls of a kept reference in the running method, and refuse them between methods', async (t) => {
+    let kept: EntityRef<Counter> | undefined;
+    let attempts = 0;
+    const pool = new AsyncResource('pool');
+    class Order extends Entity {
+      pay(): void {
+        kept = this.entities.get(Counter, 'charges');
+        this.setAlarm(0);
+      }
+      async onAlarm(): Promise<void> {
+        await pool.runInAsyncScope(() => kept?.add());
+        if (++attempts === 1) throw new Error('not yet');
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Counter, Order }, { size: 1 });
+    const app = on(cluster.leader);
+    await app.get(Order, 'a').pay();
+    await cluster.advance(3_000);
+    await assert.rejects(async () => await kept?.add(), /only while one of the entity's methods is running/);
+    assert.deepEqual([attempts, (await app.inspect(Counter, 'charges'))?.state], [2, 1]);
+  });
+
+  it("let a method's call through the application's object wait for that method, until it times out", async (t) => {
+    class Loop extends Counter {
+      async viaOther(): Promise<number> {
+        return await app.get(Loop, 'b', { timeoutMs: 2_000 }).back();
+      }
+      back(): Promise<number> {
+        return app.get(Loop, 'a', { timeoutMs: 1_000 }).add();
+      }
+      later(): void {
+        void app.get(Loop, this.key).add();
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Loop }, { size: 1 });
+    const app = on(cluster.leader);
+    const cycle = assert.rejects(app.get(Loop, 'a').viaOther(), /the call to add of Loop\/a timed out/);
+    await Promise.all([cycle, cluster.advance(3_000)]);
+    await app.get(Loop, 'a').later();
+    assert.equal(await app.get(Loop, 'a').add(), 2);
+  });
+
   it('let no leftover code destroy a later call, or make calls for an abandoned method', async (t) => {
     const [started, resumed] = [gate(), gate()];
     let leftover: Promise<unknown> = Promise.resolve();
@@ -112,7 +191,8 @@ describe('entities', () => {
         return ++this.state;
       }
       async hang(): Promise<void> {
-        leftover = resumed.opened.then(() => app.get(Wallet, 'c').arm());
+        const other = this.entities.get(Wallet, 'c');
+        leftover = resumed.opened.then(() => other.arm());
         await leftover;
       }
     }
@@ -133,7 +213,7 @@ describe('entities', () => {
       const done = gate();
       class Ticker extends Entity {
         tick(): void {
-          const next = this.entities.get(Ticker, 'a')[method];
+          const next = on(cluster.leader).get(Ticker, 'a')[method];
           if (signals.push(new WeakRef(this.signal)) < 100) return void setImmediate(() => void next());
           const timer = setInterval(done.open, 1);
           t.after(() => clearInterval(timer));

@@ -15,7 +15,7 @@ import type { EntityRuntime } from '../runtime.ts';
 import { decodeValue } from '../values.ts';
 import { findJournal, JOURNALS_LENGTH_MAX, withJournal } from '../store/receipts.ts';
 import { decodeError, encodeError } from '../calls/sent-errors.ts';
-import type { FieldPath } from '../warnings.ts';
+import type { FieldPath } from '../store/initial-fields.ts';
 
 /** A call that a method has made to another entity. */
 export interface NestedCall {
@@ -39,8 +39,8 @@ export class MethodRun {
   readonly nested: Set<NestedCall> = new Set();
   instance: Entity | undefined;
   alarmAt: number | undefined;
-  /** The nested fields of the initial state that the saved one lacked, if this run has created the instance. */
-  missingFields: readonly FieldPath[] | undefined;
+  /** See `LoadedState.undecided`. It is set if this run has created the instance. */
+  undecidedFields: readonly FieldPath[] | undefined;
   isDestroyed = false;
   /** What `waitFor` has thrown. It decides the outcome of the run, even if the method catches it. */
   waitError: Error | undefined;
@@ -75,7 +75,7 @@ export class MethodRun {
   }
 
   get entities(): Entities {
-    this.#entities ??= new PublicEntities(this.runtime, this);
+    this.#entities ??= new PublicEntities(this.runtime, this.instance);
     return this.#entities;
   }
 
