@@ -19,6 +19,7 @@ import { Alarms } from './alarms/alarms.ts';
 import { Caller } from './caller.ts';
 import { Classes } from './classes.ts';
 import { ClusterStore } from './store/cluster-store.ts';
+import { FirstShapes } from './store/first-shapes.ts';
 import { containCrashes } from './hosting/containment.ts';
 import type { Entities } from './entities.ts';
 import type { EntityClass } from './entity.ts';
@@ -57,6 +58,7 @@ export class EntityRuntime implements EntityService {
   readonly database: PostgresStore | undefined;
   readonly store: EntityStore;
   readonly batcher: WriteBatcher;
+  readonly firstShapes: FirstShapes;
   readonly pacer: Pacer;
   readonly report: ReportFailure = (error, operation) => withoutContext(() => this.#report(error, operation));
   readonly admission: Admission;
@@ -100,6 +102,7 @@ export class EntityRuntime implements EntityService {
     const { name } = this.settings;
     const { postgres, port } = options;
     this.clusterStore = new ClusterStore(node.kv, name);
+    this.firstShapes = new FirstShapes(node.kv, name);
     this.database = postgres === undefined || !this.isHost ? undefined : new PostgresStore(postgres, name);
     this.store = wrapStore(this.database ?? this.clusterStore);
     const simulated = this.nodeHost.simulation?.createEntityEnvironment();

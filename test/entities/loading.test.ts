@@ -201,30 +201,19 @@ describe('a field that is added to the initial state', () => {
   class Migrated extends New {
     onActivate(): void {
       Object.assign(this.state, { total: this.state.total + 1, note: this.state.note ?? 'x' });
-      this.state.address.zip ??= '0';
     }
   }
 
-  const filled = { ...saved, total: 0 };
-  for (const [title, Cart, state, fields] of [
-    ['gets its initial value, but causes a warning if it is nested', New, filled, ['address.zip']],
-    [
-      'can be computed in onActivate',
-      Migrated,
-      { ...saved, total: 1, note: 'x', address: { city: 'Oslo', zip: '0' } },
-      [],
-    ],
+  for (const [title, Cart, added] of [
+    ['gets its initial value, at any depth', New, { total: 0 }],
+    ['can be computed in onActivate', Migrated, { total: 1, note: 'x' }],
   ] as const)
     it(title, async (t) => {
       const warnings = recordWarnings(t);
       const { cluster, on } = await startEntities(t, { Cart: Old }, { size: 1 });
-      for (const key of ['a', 'b']) await on(cluster.leader).get(Old, key).save();
-      const app = entities(cluster.leader, { Cart });
-      for (const key of ['a', 'b']) assert.deepEqual(await app.get(Cart, key).read(), state);
-      assert.deepEqual(
-        warnings.map((text) => text.split(',')[0]),
-        fields.map((field) => `FUNK_MISSING_STATE_FIELD this.state.${field} is undefined in Cart/a`),
-      );
+      await on(cluster.leader).get(Old, 'a').save();
+      const state = await entities(cluster.leader, { Cart }).get(Cart, 'a').read();
+      assert.deepEqual([state, warnings], [{ ...saved, address: { city: 'Oslo', zip: '' }, ...added }, []]);
     });
 
   it('is used in calculations, and keeps its first value', async (t) => {
@@ -251,35 +240,6 @@ describe('a field that is added to the initial state', () => {
     const id = await account.id();
     await cluster.advance(200);
     assert.deepEqual([await account.id(), await account.withdraw(10), ids > id], [id, 79, true]);
-  });
-
-  it('fails a calculation instead of saving NaN if it is nested', async (t) => {
-    class Account extends Entity {
-      state = { balance: 100, terms: {} as { fee: number } };
-      withdraw(amount: number): number {
-        this.state.balance -= amount;
-        return this.state.balance;
-      }
-    }
-    class WithFee extends Account {
-      override state = { balance: 100, terms: { fee: 1 } };
-      override withdraw(amount: number): number {
-        return super.withdraw(amount + this.state.terms.fee);
-      }
-    }
-    class Repaired extends WithFee {
-      onActivate(): void {
-        this.state.terms.fee ??= 1;
-      }
-    }
-    recordWarnings(t);
-    const { cluster, on } = await startEntities(t, { Account }, { size: 1 });
-    await on(cluster.leader).get(Account, 'a').withdraw(10);
-    await assert.rejects(entities(cluster.leader, { Account: WithFee }).get(WithFee, 'a').withdraw(10), {
-      code: 'FUNK_UNSUPPORTED_VALUE',
-      message: /^the state's property balance cannot be saved: it is NaN/,
-    });
-    assert.equal(await entities(cluster.leader, { Account: Repaired }).get(Repaired, 'a').withdraw(10), 79);
   });
 
   it('does not change a state that is not a plain object', async (t) => {

@@ -23,12 +23,12 @@ import type { ShardTenure } from '../placement.ts';
 import { findResult, type Receipts, wasBusy, withReceipt } from '../store/receipts.ts';
 import type { EntityRuntime } from '../runtime.ts';
 import { decodeError, encodeError } from '../calls/sent-errors.ts';
-import { loadState } from '../store/loaded-state.ts';
+import type { InitialFields } from '../store/initial-fields.ts';
+import { lacksNestedDeletions, loadState } from '../store/loaded-state.ts';
 import { checkState, encodeState, nanError } from '../store/state.ts';
 import { isRefusal } from '../store/store.ts';
 import { FencedError, StoredEntity } from '../store/stored-entity.ts';
 import { containsNaN, encodeValue } from '../values.ts';
-import { findMissingFields } from '../warnings.ts';
 
 type Step = 'activate' | 'call' | 'alarm';
 
@@ -53,7 +53,7 @@ export class Activation {
   #stateDigest = '';
   /** Whether that state contains `NaN`. Methods cannot introduce it, but an entity that has it must remain usable. */
   #hasNaN = false;
-  #initialFields: readonly string[] = [];
+  #initialFields: InitialFields | undefined;
 
   constructor(runtime: EntityRuntime, entity: string) {
     this.#runtime = runtime;
@@ -214,7 +214,7 @@ export class Activation {
   /** Runs a step on a new object. An existing one belongs to a class that a hot reload has replaced. */
   async #start(step: Step, job: Job, gate: OutputGate, Class: EntityClass): Promise<void> {
     this.#discardInstance();
-    await gate.readState();
+    if (lacksNestedDeletions(await gate.readState())) await this.#runtime.firstShapes.load(classOf(this.entity));
     if ('onActivate' in Class.prototype) {
       // The hook is a separate step, so that its changes do not depend on the outcome of the first call.
       const { alarm } = gate;
@@ -286,7 +286,7 @@ export class Activation {
   #afterActivate(run: MethodRun): void {
     const { gate, isDestroyed } = run;
     const { warnings, wall } = this.#runtime;
-    if (!isDestroyed) warnings.checkFields(this.entity, run.instance as Entity, run.missingFields);
+    if (!isDestroyed) warnings.checkFields(this.entity, run.instance as Entity, run.undecidedFields);
     const savedAt = gate.alarm?.[0];
     const wantedAt = isDestroyed ? undefined : run.alarmAt;
     const now = wall();
@@ -305,11 +305,12 @@ export class Activation {
     const instance = new Class();
     const saved = run.gate.state as string;
     const initial = stateOf(instance);
-    const { state, initialFields, hasNewFields } = loadState(initial, saved);
-    if (saved !== '') run.missingFields = findMissingFields(initial, state);
+    const firstShape = this.#runtime.firstShapes.offer(classOf(this.entity), initial);
+    const { state, initialFields, hasNewFields, undecided } = loadState(initial, saved, firstShape);
+    run.undecidedFields = undecided;
     Reflect.set(instance, 'state', state);
     if (!('onActivate' in Class.prototype))
-      this.#runtime.warnings.checkFields(this.entity, instance, run.missingFields);
+      this.#runtime.warnings.checkFields(this.entity, instance, run.undecidedFields);
     this.#initialFields = initialFields;
     const text = encodeState(state, initialFields);
     // New fields count as a change, because an initial value such as a random ID would differ after the next load.

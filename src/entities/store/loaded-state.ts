@@ -1,30 +1,97 @@
 /** Combines the initial state of an entity's class with the entity's saved state. */
+import {
+  type Absence,
+  type FieldPath,
+  fieldsOf,
+  InitialFields,
+  markOriginal,
+  type Shape,
+  shapeOf,
+} from './initial-fields.ts';
 import { copyState, decodeState, isRecord, splitState } from './state.ts';
 
 export interface LoadedState {
   readonly state: unknown;
   /** The fields whose deletion must be saved. See `encodeState`. */
-  readonly initialFields: readonly string[];
+  readonly initialFields: InitialFields;
   /** Whether the state has fields that the saved one lacks. */
   readonly hasNewFields: boolean;
+  /** The nested fields that stay missing, because the release that saved the state did not record their deletion. */
+  readonly undecided: readonly FieldPath[];
+}
+
+type Fields = Record<string, unknown>;
+
+/** Returns true for a state that has nested objects, and that a release before 0.12.0 has saved. */
+export function lacksNestedDeletions(saved: string): boolean {
+  const { json, absent } = splitState(saved);
+  return absent === undefined && json.startsWith('{') && json.includes('{', 1);
 }
 
 /**
  * `saved` is empty for a new entity. Initial values are copied, because those that come from a constant of the module
- * would otherwise be shared by all entities in the process.
+ * would otherwise be shared by all entities in the process. See `FirstShapes` for `firstShape`.
  */
-export function loadState(initial: unknown, saved: string): LoadedState {
-  // Every loaded entity keeps this list, and the result of `filter` has spare capacity.
-  const fields = isRecord(initial) ? [...Object.keys(initial).filter((field) => initial[field] !== undefined)] : [];
-  if (saved === '') return { state: copyState(initial), initialFields: fields, hasNewFields: false };
-  const state = decodeState(saved);
-  const deleted = new Set(JSON.parse(splitState(saved).deleted ?? '[]') as string[]);
-  // During a rolling deployment, this version must also remember the deletion of a field that only the other one has.
-  const initialFields = deleted.size === 0 ? fields : [...new Set([...fields, ...deleted])];
-  const added = isRecord(state) ? fields.filter((field) => !Object.hasOwn(state, field) && !deleted.has(field)) : [];
-  if (added.length > 0) {
-    const values = copyState(initial) as Record<string, unknown>;
-    for (const field of added) Reflect.set(state as object, field, values[field]);
-  }
-  return { state, initialFields, hasNewFields: added.length > 0 };
+export function loadState(initial: unknown, saved: string, firstShape: Shape | undefined): LoadedState {
+  const state = saved === '' ? copyState(initial) : decodeState(saved);
+  const lines = splitState(saved);
+  const deleted = JSON.parse(lines.deleted ?? '[]') as string[];
+  const absent = JSON.parse(lines.absent ?? '[]') as Absence[];
+  const absences = new Map(absent.map((one) => [JSON.stringify(one[0]), one]));
+  const undecided: FieldPath[] = [];
+  let values: Fields | undefined;
+
+  const fill = (object: Fields, model: Fields, path: FieldPath, first: Shape | undefined): void => {
+    const [, removed = [], isReplacement] =
+      path.length === 0 ? [path, deleted] : (absences.get(JSON.stringify(path)) ?? []);
+    if (isReplacement !== true) markOriginal(object);
+    else if (isOtherVariant(object, model)) return;
+    const known = new Set(removed);
+    const mayBeDeleted =
+      path.length > 0 && lines.absent === undefined ? possiblyDeleted(object, model, first) : undefined;
+    for (const [field, value] of Object.entries(model)) {
+      if (Object.hasOwn(object, field)) {
+        const member = object[field];
+        if (isRecord(member) && isRecord(value)) fill(member, value, [...path, field], nestedShape(first, field));
+      } else if (value === undefined || known.has(field)) continue;
+      else if (mayBeDeleted?.has(field) === true) undecided.push([...path, field]);
+      else {
+        values ??= copyState(initial) as Fields;
+        const copy = path.reduce((parent, key) => parent[key] as Fields, values)[field];
+        Object.defineProperty(object, field, { value: copy, writable: true, enumerable: true, configurable: true });
+      }
+    }
+  };
+
+  if (isRecord(state) && isRecord(initial)) fill(state, initial, [], firstShape);
+  const initialFields = new InitialFields(shapeOf(initial), deleted, absent);
+  return { state, initialFields, hasNewFields: values !== undefined, undecided };
+}
+
+/**
+ * Decides about an object that has replaced the initial one, and lacks some of its fields. A program can tell variants
+ * apart only by a tag or by their own fields. Without either, it is a copy from which those fields were left out.
+ */
+function isOtherVariant(object: Fields, model: Fields): boolean {
+  return Object.entries(object).some(
+    ([field, value]) =>
+      !Object.hasOwn(model, field) ||
+      ((typeof value === 'string' || typeof value === 'boolean') && value !== model[field]),
+  );
+}
+
+/** Returns the initial fields that may have existed when a release before 0.12.0 saved the object. */
+function possiblyDeleted(object: Fields, model: Fields, first: Shape | undefined): ReadonlySet<string> {
+  const earlier = first && fieldsOf(first);
+  // If fields have disappeared as well, their names may be computed, for example from the entity's key.
+  const isExtension = earlier?.every((field) => Object.hasOwn(model, field)) === true;
+  const mayBeVariant =
+    earlier?.some((field) => !Object.hasOwn(object, field)) === true && isOtherVariant(object, model);
+  return new Set(isExtension && !mayBeVariant ? earlier : Object.keys(model));
+}
+
+/** An object that the first shape does not have has had no initial fields. */
+function nestedShape(shape: Shape | undefined, field: string): Shape | undefined {
+  const nested = shape?.find((one) => typeof one === 'object' && one[0] === field);
+  return shape && (typeof nested === 'object' ? nested[1] : []);
 }

@@ -1,10 +1,12 @@
 /**
- * Encodes an entity's state so that a reload restores it exactly. The text has up to three lines:
+ * Encodes an entity's state so that a reload restores it exactly. The text has up to four lines:
  *
  * 1. The value. An object that appears in several places is written in each of them.
  * 2. The places that share an object.
- * 3. The initial fields that a method has deleted, so that a reload does not take them for fields that the class has
- *    gained since.
+ * 3. The top-level initial fields that a method has deleted, so that a reload does not take them for fields that the
+ *    class has gained since.
+ * 4. The same for nested fields (initial-fields.ts). Every state that has nested objects has this line, unless a
+ *    release before 0.12.0 has saved it.
  */
 import { isDeepStrictEqual, types } from 'node:util';
 import { EntityError } from '../errors.ts';
@@ -15,17 +17,25 @@ export interface StateLines {
   readonly json: string;
   readonly shared?: string | undefined;
   readonly deleted?: string | undefined;
+  readonly absent?: string | undefined;
 }
 
-/** Those of `initialFields` that the state lacks are recorded as deleted. */
-export function encodeState(state: unknown, initialFields: readonly string[] = []): string {
+/** Finds the initial fields that a state lacks. */
+export interface MissingFields {
+  deletedFrom(state: Record<string, unknown>): readonly string[];
+  absentFrom(state: Record<string, unknown>): readonly unknown[];
+}
+
+export function encodeState(state: unknown, fields?: MissingFields): string {
   const json = encodeValue(state, 'state', PAYLOAD_BYTES_MAX);
-  const isFlat = !json.includes('{', 1) && !json.includes('[', 1);
-  const deleted = isRecord(state) ? initialFields.filter((field) => !Object.hasOwn(state, field)) : [];
+  const hasObjects = json.includes('{', 1);
+  const hasFields = fields !== undefined && isRecord(state);
+  const deleted = hasFields ? fields.deletedFrom(state) : [];
   return joinState({
     json,
-    shared: isFlat ? undefined : encodeSharing(state),
+    shared: hasObjects || json.includes('[', 1) ? encodeSharing(state) : undefined,
     deleted: deleted.length === 0 ? undefined : JSON.stringify(deleted),
+    absent: hasFields && hasObjects ? JSON.stringify(fields.absentFrom(state)) : undefined,
   });
 }
 
@@ -62,11 +72,12 @@ export function decodeState(text: string): unknown {
 
 export function splitState(text: string): StateLines {
   if (!text.includes('\n')) return { json: text };
-  const [json = '', shared, deleted] = text.split('\n');
-  return { json, shared: shared || undefined, deleted };
+  const [json = '', shared, deleted, absent] = text.split('\n');
+  return { json, shared: shared || undefined, deleted: deleted || undefined, absent };
 }
 
-export function joinState({ json, shared, deleted }: StateLines): string {
+export function joinState({ json, shared, deleted, absent }: StateLines): string {
+  if (absent !== undefined) return `${json}\n${shared ?? ''}\n${deleted ?? ''}\n${absent}`;
   if (deleted !== undefined) return `${json}\n${shared ?? ''}\n${deleted}`;
   return shared === undefined ? json : `${json}\n${shared}`;
 }

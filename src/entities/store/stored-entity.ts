@@ -37,6 +37,8 @@ interface Extras {
   readonly shared?: string | undefined;
   /** Its third line. Version 0.10.0 drops it. */
   readonly deleted?: string | undefined;
+  /** Its fourth line. Releases before 0.12.0 drop it. */
+  readonly absent?: string | undefined;
   /** The difference between the fencing token that methods see and the row's token. */
   readonly tokenBase?: number | undefined;
   /** The number of the last alarm, if none is set. */
@@ -52,7 +54,7 @@ export function readMeta(row: Row): (Contents & Extras & { readonly cluster: str
     const [cluster, alarm, receipts, extras] = JSON.parse(row.meta) as [string, Alarm | null, Receipts, Extras?];
     // An operator's edit can leave line breaks in the JSON.
     const json = row.state.replaceAll('\n', ' ');
-    const state = joinState({ json, shared: extras?.shared, deleted: extras?.deleted });
+    const state = joinState({ json, shared: extras?.shared, deleted: extras?.deleted, absent: extras?.absent });
     return Array.isArray(receipts) ? { ...extras, cluster, alarm: alarm ?? undefined, receipts, state } : undefined;
   } catch {
     return undefined;
@@ -170,7 +172,7 @@ export class StoredEntity {
   }
 
   async #write({ state: encoded, alarm, attempts, receipts }: Contents): Promise<void> {
-    const { json: state, shared, deleted } = splitState(encoded);
+    const { json: state, shared, deleted, absent } = splitState(encoded);
     const alarmNumber = alarm === undefined ? this.alarmNumber || undefined : undefined;
     const tokenBase = this.#tokenBase || undefined;
     const busy = this.alarmIds?.busy() ?? [];
@@ -180,6 +182,7 @@ export class StoredEntity {
       attempts,
       shared,
       deleted,
+      absent,
       tokenBase,
       alarmNumber,
       busyAlarms,
