@@ -67,8 +67,8 @@ export interface NodeRequests {
   undrain(input: object): void;
   /** Begins a stop, and responds once the node no longer serves shards. Only `FunkNode.stop` may send it. */
   stopServing(input: object): void;
-  /** Gives up the lease and the leadership at once. Only a process that is exiting may send it. */
-  exit(input: object): void;
+  /** Announces the connections that are closed when this process has ended. Only an exiting process may send it. */
+  exit(input: { readonly connections: readonly string[] }): void;
   takePermit(input: PermitRequest): void;
   releasePermit(input: { readonly holder: string }): void;
   pause(input: { readonly holder: string; readonly reason: string; readonly forMs: number }): void;
@@ -153,7 +153,7 @@ const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
   drainToStop: {},
   undrain: {},
   stopServing: {},
-  exit: {},
+  exit: { connections: listOf(text) },
   takePermit: { holder: text, node: nodeId, leaseMs: count },
   releasePermit: { holder: text },
   pause: { holder: text, reason: text, forMs: count },

@@ -111,6 +111,11 @@ export class EffectRunner implements Performer {
       case 'sendPeer':
         links.gather(effect.to, effect.endpoint, effect.bytes, effect.when, effect.isUrgent);
         return;
+      case 'watchExit':
+        links.exits.watch(effect.exit.connections, (hasEnded) =>
+          this.#deps.post({ kind: 'exitWatched', exit: effect.exit, hasEnded }),
+        );
+        return;
       case 'persist':
         // Send to the peers first, because replicating to their disks takes longer than the local write.
         links.flush();

@@ -7,6 +7,7 @@ import { catchUp } from '../api/catch-up.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { unreachable } from '../base/assert.ts';
 import type { ClusterOutcome, ClusterRequest } from '../core/cluster/messages.ts';
+import type { Endpoint } from '../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../model/ids.ts';
 import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
 import type { KvResponse } from '../model/kv/kv.ts';
@@ -295,6 +296,11 @@ export class LocalNodeHandle extends NodeHandle {
     const status = this.#loop.cluster.shardMapStatus(index);
     if (status.success) this.#loop.post({ kind: 'confirmed', node, version: index });
     return status;
+  }
+
+  /** Returns the endpoints of the nodes that must see this process end. */
+  exitWitnesses(): Endpoint[] {
+    return this.#loop.cluster.exitWitnesses();
   }
 
   discovered(found: Discovered): void {

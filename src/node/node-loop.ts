@@ -61,6 +61,7 @@ const SENDS: Readonly<Partial<Record<IoEffect['kind'], EntryPoint>>> = {
   holdStream: 'gossip',
   tryPort: 'gossip',
   sendPeer: 'peer',
+  watchExit: 'peer',
 };
 
 export interface Performer {

@@ -146,8 +146,10 @@ export class NodeProcess implements NodeRunner {
         return this.loop.post(this.#drafts.perform(effect));
       case 'stop':
         return this.end(effect.reason, effect.exitCode);
-      // These effects are not needed, because idle streams do not time out and a restarted node is given its peers.
+      // These effects are not needed, because idle streams do not time out, no process announces its exit, and a
+      // restarted node is given its peers.
       case 'holdStream':
+      case 'watchExit':
       case 'rememberPeers':
       case 'rememberCluster':
       case 'rememberYielded':

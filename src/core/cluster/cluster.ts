@@ -28,6 +28,7 @@ import {
   type ShardId,
 } from '../../model/ids.ts';
 import type { AuthView } from '../../model/security/auth.ts';
+import type { Endpoint } from '../../model/endpoint.ts';
 import type { PeerContact } from '../../model/health/health-report.ts';
 import type { Revision } from '../../model/kv/kv.ts';
 import type { RecoveredLog } from '../../model/cluster/log.ts';
@@ -377,6 +378,11 @@ export class Cluster {
     return shardMapStatus(this.#context.ownMember, version);
   }
 
+  /** Returns the endpoints to which an exiting process connects before its `exit` request. */
+  exitWitnesses(): Endpoint[] {
+    return this.#context.ownMember.shardingDriver.exits.witnesses();
+  }
+
   /** This node's Raft member ID. */
   get self(): MemberId {
     return this.#context.ownMember.self;
@@ -411,6 +417,9 @@ export class Cluster {
         return;
       case 'peerBacklog':
         ownMember.onPeerBacklog(input.peer, input.change, now, effects);
+        return;
+      case 'exitWatched':
+        shardingDriver.exits.onWatched(input, now, effects);
         return;
       case 'peerUnreachable':
         replica.onPeerUnreachable(input.peer, now, effects);

@@ -1,6 +1,7 @@
 /**
  * The inputs, effects, requests and outcomes that form the interface between the node's state machine and the runtime.
  */
+import type { LeaseExit } from '../../wire/sharding/lease.ts';
 import type { ApplicationReport } from '../sharding/messages.ts';
 import type { EntryPoint } from '../../model/node/contained-failures.ts';
 import type { EtcdEffect, EtcdInput } from '../etcd-backend/messages.ts';
@@ -56,6 +57,8 @@ export type ClusterInput =
   /** A frame from a peer. `sender` is the identity in the peer's certificate, or undefined without TLS. */
   | { readonly kind: 'peerFrame'; readonly bytes: Uint8Array; readonly sender?: NodeProof | undefined }
   | { readonly kind: 'peerUnreachable'; readonly peer: MemberId }
+  /** A result of `watchExit`: the process is still running, or has ended. */
+  | { readonly kind: 'exitWatched'; readonly exit: LeaseExit; readonly hasEnded: boolean }
   | { readonly kind: 'peerBacklog'; readonly peer: MemberId; readonly change: BacklogChange }
   | StorageInput
   /**
@@ -200,8 +203,8 @@ export type ClusterRequest =
   | { readonly kind: 'gossip'; readonly request: GossipRequest }
   /** Performs the steps of `leave` until the node no longer serves shards. A `leave` request continues from there. */
   | { readonly kind: 'stopServing' }
-  /** The process is exiting. The node gives up its lease and its leadership, without waiting for its shards (O-45). */
-  | { readonly kind: 'exit' }
+  /** The process is exiting. The node announces the connections that are closed when it has ended (O-45). */
+  | { readonly kind: 'exit'; readonly connections: readonly string[] }
   /**
    * Stops the node gracefully by moving its shards to other nodes, giving up its vote, and leaving the gossip network.
    * The reply is the last effect.
@@ -230,6 +233,8 @@ export type ClusterEffect =
       readonly when?: 'soon' | 'routine' | undefined;
       readonly isUrgent?: boolean;
     }
+  /** Watches the exiting process's connection to this node, if there is one. The results arrive as `exitWatched`. */
+  | { readonly kind: 'watchExit'; readonly exit: LeaseExit }
   | { readonly kind: 'persist'; readonly batch: PersistBatch }
   | {
       readonly kind: 'saveSnapshot';

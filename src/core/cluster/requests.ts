@@ -97,7 +97,7 @@ interface RequestsContext extends Pick<BaseContext, 'check' | 'serf'> {
     >;
     readonly self: MemberId;
     readonly supersededBy: ClusterId | undefined;
-    readonly shardingDriver: Pick<ShardingDriver, 'sharding' | 'step'>;
+    readonly shardingDriver: Pick<ShardingDriver, 'exits' | 'sharding' | 'step'>;
     readonly timingChanges: Pick<TimingChanges, 'request'>;
   };
   readonly peers: Pick<Peers, 'addressLost' | 'setTags' | 'tags' | 'tagsWith' | 'unfit'>;
@@ -186,7 +186,8 @@ export class Requests {
         gracefulLeave.stopServing(requestId, now, effects);
         return;
       case 'exit':
-        this.#exit(requestId, now, effects);
+        this.#context.ownMember.shardingDriver.exits.announce(request.connections, effects);
+        reply(requestId, { kind: 'done', count: 1 }, effects);
         return;
       case 'leave':
         gracefulLeave.leave(requestId, now, effects);
@@ -200,15 +201,6 @@ export class Requests {
     if (!this.#transfers.delete(requestId)) return;
     const isDone = outcome.kind === 'transferred';
     reply(requestId, isDone ? { kind: 'done', count: 1 } : toFailedOutcome(outcome), effects);
-  }
-
-  #exit(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { ownMember, peers } = this.#context;
-    ownMember.shardingDriver.step({ kind: 'stopping', isExit: true }, now, effects);
-    if (ownMember.replica.isLeader) {
-      this.#transfers.add(requestId);
-      ownMember.replica.step({ kind: 'transferLeader', requestId, avoid: peers.unfit() }, now, effects);
-    } else reply(requestId, { kind: 'done', count: 1 }, effects);
   }
 
   #onLeaderRequest(

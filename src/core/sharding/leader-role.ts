@@ -4,15 +4,14 @@
  */
 import type { NodeId, Term } from '../../model/ids.ts';
 import { Coordinator, type CoordinatorDependencies } from './coordinator/coordinator.ts';
-import { Grants } from './leases/grants.ts';
+import { type ExitStatus, EXITS_MAX, Grants } from './leases/grants.ts';
+import { keyOf } from './leases/holders.ts';
 import type { Strain } from './leases/strain.ts';
 import type { NodeTraits, ShardingEffect, ShardingInput } from './messages.ts';
 import type { OwnerPair } from './rules.ts';
 
 /** The maximum number of dead nodes to remember, which equals the maximum number of lease holders. */
 const REPORTED_DEAD_MAX = 5_000;
-/** An exit matters only for the length of a lease, and forgetting one costs no more than that. */
-const EXITS_MAX = 64;
 
 export interface Leader {
   readonly term: Term;
@@ -34,8 +33,8 @@ export class LeaderRole {
   #awaited: readonly NodeId[] = [];
   #traits: ReadonlyMap<NodeId, NodeTraits> = new Map();
   #bindsTasks = false;
-  /** The processes that have reported their exit, which the leader may have been one of (O-45). */
-  #exited: readonly OwnerPair[] = [];
+  /** The processes that have announced their exit, which the leader may have been one of (O-45). */
+  readonly #exits: Map<string, { readonly pair: OwnerPair; readonly status: ExitStatus }> = new Map();
   #leaderUntil: number = Number.NEGATIVE_INFINITY;
   #isLogSettled = false;
   #isSuspended = false;
@@ -117,9 +116,12 @@ export class LeaderRole {
     this.#current?.coordinator.onTraits(traits, bindsTasks);
   }
 
-  onExit(pair: OwnerPair): void {
-    this.#exited = [pair, ...this.#exited].slice(0, EXITS_MAX);
-    this.#current?.grants.onExit(pair);
+  onExit(pair: OwnerPair, status: ExitStatus): void {
+    const key = keyOf(pair);
+    if (this.#exits.get(key)?.status === 'ended') return;
+    this.#exits.set(key, { pair, status });
+    if (this.#exits.size > EXITS_MAX) this.#exits.delete(this.#exits.keys().next().value as string);
+    this.#current?.grants.onExit(pair, status);
   }
 
   #lead(input: Extract<ShardingInput, { kind: 'leadership' }>, now: number): Leader {
@@ -133,7 +135,7 @@ export class LeaderRole {
       this.#reportedDeadAt,
     );
     grants.onVoters(this.#voters);
-    for (const pair of this.#exited) grants.onExit(pair);
+    for (const { pair, status } of this.#exits.values()) grants.onExit(pair, status);
     grants.setWantsShards(deps.wantsShards());
     grants.onLeaderLease(this.#leaderUntil, electedAt, []);
     grants.onSuspended(this.#isSuspended, electedAt, []);

@@ -136,6 +136,8 @@ export type ShardingInput =
   | { readonly kind: 'deposed' }
   /** Starts or cancels moving this node's shards to other nodes (O-23). */
   | { readonly kind: 'drain' | 'undrain'; readonly isStopping?: boolean }
+  /** A process that had announced its exit has ended (O-45). */
+  | { readonly kind: 'processEnded'; readonly node: NodeId; readonly boot: Boot }
   | ApplicationReport
   /**
    * The node is stopping gracefully. It stops serving all shards, and sends `release` after its last renewal request.
@@ -144,8 +146,6 @@ export type ShardingInput =
       readonly kind: 'stopping';
       /** Whether the process continues as another owner, so that its application must discard its shards. */
       readonly isReplaced?: boolean;
-      /** Whether the process is exiting instead, in which case it sends `exit` (O-45). */
-      readonly isExit?: boolean;
     };
 
 export type ApplicationReport =

@@ -426,6 +426,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#onImage(input, now, effects);
       case 'received':
         return this.#onMessage(input.message, now, effects);
+      case 'processEnded':
+        return this.#leader.onExit(input, 'ended');
       case 'livenessChanged':
         return this.#leader.onLiveness(input.node, input.alive, now);
       case 'load':
@@ -575,7 +577,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'release':
         return this.#leader.current?.grants.onRelease(message, now);
       case 'exit':
-        return this.#leader.onExit(message);
+        return this.#leader.onExit(message, now);
       case 'holds':
         return this.#leader.current?.grants.onHolds(message, message.shards);
       case 'stall':
@@ -623,7 +625,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
 
   /** Stops serving immediately, so that the release can be sent to the leader in the same step (O-23, O-36). */
   #onStopping(
-    { isReplaced = false, isExit = false }: Extract<ShardingInput, { kind: 'stopping' }>,
+    { isReplaced = false }: Extract<ShardingInput, { kind: 'stopping' }>,
     now: number,
     effects: ShardingEffect[],
   ): void {
@@ -636,8 +638,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     if (isReplaced) this.#shards.abandon(now, effects);
     else this.#shards.stop();
     const { node, boot } = this.#self;
-    if (isOutlived || !(hasLeader || isExit)) return;
-    effects.push({ kind: 'sendToLeader', message: { kind: isExit ? 'exit' : 'release', node, boot } });
+    if (isOutlived || !hasLeader) return;
+    effects.push({ kind: 'sendToLeader', message: { kind: 'release', node, boot } });
   }
 
   /** Ends a tick, or a step that may have had an effect. It handles due deadlines, and updates lease and statistics. */

@@ -62,6 +62,8 @@ export interface SecureAcceptOptions {
   readonly accept: (socket: Socket) => void;
   /** Handles plaintext connections, if they need different treatment. */
   readonly acceptPlain?: (socket: Socket) => void;
+  /** Returns true for a connection that is exempt from the timeout for its first byte. */
+  readonly mayStaySilent?: (socket: Socket) => boolean;
   /** Called when a connection is closed before it was accepted. `from` has the form `host:port`. */
   readonly onRefused?: (from: string, reason: string) => void;
 }
@@ -173,7 +175,7 @@ export class SecureAccept implements Disposable {
     }
     const socketKey = connectionKey(socket);
     const onError = (): void => void socket.destroy();
-    const timer = setTimeout(onError, FIRST_BYTE_MS);
+    const timer = setTimeout(() => this.#options.mayStaySilent?.(socket) === true || onError(), FIRST_BYTE_MS);
     const onClose = (): void => {
       clearTimeout(timer);
       if (this.#waiting.get(socketKey) === socket) this.#waiting.delete(socketKey);

@@ -18,6 +18,7 @@ import { STATUS } from '../grpc/status.ts';
 import { SecureConnect } from '../tls/secure-connect.ts';
 import { nodeProof, peerOf } from '../tls/secure-names.ts';
 import type { TlsIdentity } from '../tls/tls-identity.ts';
+import { ExitWatch } from './exit-watch.ts';
 import { GOSSIP_ADDRESS_PATH } from './gossip-address.ts';
 import type { Socket } from 'node:net';
 import { exemptFromThrottle } from '../pacing/read-throttle.ts';
@@ -81,6 +82,7 @@ export interface PeerLinkEvents {
 }
 
 export class PeerLinks implements AsyncDisposable {
+  readonly exits: ExitWatch;
   readonly #events: PeerLinkEvents;
   readonly #now: () => number;
   readonly #identity: TlsIdentity | undefined;
@@ -120,6 +122,7 @@ export class PeerLinks implements AsyncDisposable {
   constructor(events: PeerLinkEvents, now: () => number, identity?: TlsIdentity) {
     this.#events = events;
     this.#now = now;
+    this.exits = new ExitWatch(now);
     this.#identity = identity;
     this.#connect = new SecureConnect(identity);
     this.#dialer = {
@@ -173,7 +176,8 @@ export class PeerLinks implements AsyncDisposable {
   async listen(at: Endpoint, admit?: AdmitConnection): Promise<Endpoint> {
     const listener = new TcpListener({
       admit,
-      tls: { identity: this.#identity, protocols: ['h2'] },
+      onAdmitted: (socket) => this.exits.add(socket),
+      tls: { identity: this.#identity, protocols: ['h2'], mayStaySilent: (socket) => this.exits.isWatched(socket) },
       requiresHttp2: true,
       accept: (socket) => {
         const peer = peerOf(socket, this.#identity);
@@ -263,6 +267,7 @@ export class PeerLinks implements AsyncDisposable {
     clearTimeout(this.#deferTimer);
     this.#unsubscribe?.();
     this.#isClosed = true;
+    this.exits[Symbol.dispose]();
     for (const [peer, link] of this.#links) this.#drop(peer, link);
     const closed = Promise.all([this.#server.close(0), this.#listener?.close()]);
     this.#listener?.destroyAll();

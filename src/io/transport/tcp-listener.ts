@@ -21,7 +21,7 @@ export interface TcpListenerOptions {
   /** Limits the number of connections. By default, all are accepted. */
   readonly admit?: AdmitConnection | undefined;
   /** The TLS options. If they are omitted or do not include an identity, the port does not use TLS. */
-  readonly tls?: Pick<SecureAcceptOptions, 'identity' | 'protocols' | 'clientPort'>;
+  readonly tls?: Pick<SecureAcceptOptions, 'identity' | 'protocols' | 'clientPort' | 'mayStaySilent'>;
   readonly keepAlive?: Pick<ServerOpts, 'keepAlive' | 'keepAliveInitialDelay'>;
   /**
    * If true, a connection is handed over only after the HTTP/2 preface has been received, and the socket is paused at
@@ -33,6 +33,8 @@ export interface TcpListenerOptions {
   readonly isForPeers?: boolean;
   /** If set, a bind failure is reported as an {@link EndpointUnusableError} instead of the underlying system error. */
   readonly bindError?: { readonly name: string; readonly code: BindErrorCode };
+  /** Called for each admitted connection, before anything is read from it. */
+  readonly onAdmitted?: (socket: Socket) => void;
   /** Called when `admit` has closed a connection. */
   readonly onRefused?: () => void;
   /** Called when a client has violated the TLS or HTTP/2 protocol. `from` is the client's `host:port`. */
@@ -128,6 +130,7 @@ export class TcpListener {
       return;
     }
     this.#accepted += 1;
+    this.#options.onAdmitted?.(socket);
     if (this.#options.isForPeers !== true) this.#throttle.add(socket);
     this.#secure.take(socket);
   }

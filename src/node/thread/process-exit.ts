@@ -1,44 +1,54 @@
 /**
- * Lets nodes hand over their shards when the process exits without stopping them, as after an uncaught exception
- * (ownership.md O-45). The application's own `exit` listeners may still work on those shards, so this one runs last.
+ * Lets the voters see the end of a process that exits without stopping its nodes, as after an uncaught exception
+ * (ownership.md O-45). At the `exit` event, other listeners and worker threads can still work on the shards. The node
+ * therefore only announces connections that the kernel closes with the process.
  */
-import { EventEmitter } from 'node:events';
+import { connect, isIP } from 'node:net';
+import { isMainThread } from 'node:worker_threads';
+import { runtimeName } from '../../io/runtime.ts';
+import { connectionName } from '../../io/transport/exit-watch.ts';
+import type { Endpoint } from '../../model/endpoint.ts';
 
-/** Starts a node's handover, and returns a function that blocks until it is done or the deadline has passed. */
+/** Starts a node's announcement, and returns a function that blocks until it is sent or the deadline has passed. */
 export type Handover = () => (deadlineMs: number) => void;
 
-/** How long the exit of a process can be delayed. A handover that takes longer falls back to the lease's expiry. */
-const WAIT_MS = 100;
-/** Marks the listeners of all copies of this package, which would otherwise keep moving behind each other. */
-const MARK: unique symbol = Symbol.for('funknode.exitListener');
+/** How long the exit of a process can be delayed. If that is not enough, the shards wait for the lease. */
+export const EXIT_DELAY_MS = 100;
 
 const handovers: Set<Handover> = new Set();
-const onExit: () => void = Object.assign(handOver, { [MARK]: true });
 
 /** Runs `handover` when the process exits, until the returned function is called. */
 export function handOverAtExit(handover: Handover): () => void {
-  if (handovers.size === 0) process.on('exit', onExit).on('newListener', onNewListener);
+  // A worker's sockets are closed with that thread, and other runtimes may close all sockets before their threads end.
+  if (!isMainThread || runtimeName() !== 'Node.js') return () => undefined;
+  if (handovers.size === 0) process.on('exit', onExit);
   handovers.add(handover);
   return () => {
-    if (handovers.delete(handover) && handovers.size === 0)
-      process.off('exit', onExit).off('newListener', onNewListener);
+    if (handovers.delete(handover) && handovers.size === 0) process.off('exit', onExit);
   };
 }
 
-function onNewListener(event: string | symbol, listener: object): void {
-  if (event !== 'exit' || MARK in listener) return;
-  // The listener is added only after this event.
-  void Promise.resolve().then(() => {
-    if (handovers.size > 0) process.off('exit', onExit).on('exit', onExit);
-  });
+function onExit(): void {
+  const deadlineMs = performance.now() + EXIT_DELAY_MS;
+  for (const wait of [...handovers].map((handover) => handover())) wait(deadlineMs);
 }
 
-function handOver(): void {
-  const listeners = process.listeners('exit');
-  // A listener that was added just before the exit has yet to run, so the shards must stay until the lease expires.
-  if (!listeners.slice(listeners.indexOf(onExit)).every((listener) => MARK in listener)) return;
-  // So have the handlers of a package that wraps `emit`, such as signal-exit, through which execa ends its children.
-  if (process.emit !== EventEmitter.prototype.emit) return;
-  const deadlineMs = performance.now() + WAIT_MS;
-  for (const wait of [...handovers].map((handover) => handover())) wait(deadlineMs);
+/**
+ * Opens a connection that stays open until every thread of the process has ended, because an exiting process stops its
+ * workers but leaves the main thread's sockets to the kernel. Returns its name, or undefined if it could not be opened.
+ */
+export function connectUntilExit(to: Endpoint): string | undefined {
+  const family = isIP(to.host);
+  if (family === 0) return undefined;
+  // For an IP address, Node.js would connect in the next tick, which never comes. After a lookup, it does so at once.
+  const socket = connect({
+    host: 'voter.invalid',
+    port: to.port,
+    autoSelectFamily: false,
+    lookup: (_name, _options, found) => found(null, to.host, family),
+  });
+  // These matter only if the process keeps running, because other code has emitted the event.
+  socket.on('error', () => undefined).unref();
+  const { localAddress: host, localPort: port } = socket;
+  return host === undefined || !port ? undefined : connectionName({ host, port }, to);
 }

@@ -32,9 +32,9 @@ export class SyncCalls {
    * Sends a request and blocks until the response arrives. Returns undefined if the node does not respond in time,
    * because it has exited or its thread is blocked.
    */
-  call(syncRequest: SyncRequest): SyncResponse | undefined {
+  call(syncRequest: SyncRequest, limitMs: number = TIMEOUT_MS): SyncResponse | undefined {
     this.#receive();
-    const timeoutMs = this.#lastResponded === this.#lastNumber ? TIMEOUT_MS : 0;
+    const timeoutMs = this.#lastResponded === this.#lastNumber ? limitMs : 0;
     this.#lastNumber += 1;
     this.#port.postMessage({ number: this.#lastNumber, content: syncRequest } satisfies Numbered<SyncRequest>);
     const deadline = performance.now() + timeoutMs;

@@ -32,6 +32,9 @@ import {
   WORD_PLACEMENT,
 } from './thread-messages.ts';
 import { ThreadEventQueue } from './thread-event-queue.ts';
+import { roundTripTo } from '../../io/transport/exit-watch.ts';
+import type { LocalNodeHandle } from '../local-node-handle.ts';
+import { EXIT_DELAY_MS } from './process-exit.ts';
 import { serveSyncCalls } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
 import { BusyError } from '../../api/kv/kv-errors.ts';
@@ -63,7 +66,7 @@ export class ThreadHost {
   #placement: Placement | undefined;
   #store: StoreHost | undefined;
   #lastHookCall = 0;
-  #handle: NodeHandle | undefined;
+  #handle: LocalNodeHandle | undefined;
   #node: Pick<NodeRunner, 'identity' | 'reload' | 'heartbeat'> | undefined;
 
   constructor(ports: ThreadPorts, stop: () => void) {
@@ -77,7 +80,7 @@ export class ThreadHost {
 
   /** Starts serving requests, once the node has been created. */
   run(
-    handle: NodeHandle,
+    handle: LocalNodeHandle,
     store: HostedStore,
     node: Pick<NodeRunner, 'dataDir' | 'identity' | 'reload' | 'heartbeat'>,
   ): void {
@@ -258,22 +261,23 @@ export class ThreadHost {
         this.#store?.receive(message);
         return;
       case 'exit':
-        this.#exit();
+        void this.#exit(message.connections ?? []);
         return;
       case 'more':
         this.#queue.flush();
     }
   }
 
-  #exit(): void {
+  async #exit(connections: readonly string[]): Promise<void> {
     const words = new Int32Array(this.#ports.memory.words);
+    // The kernel would drop a connection whose handshake is incomplete when the process ends.
+    const roundTrips = this.#handle?.exitWitnesses().map((to) => roundTripTo(to, EXIT_DELAY_MS)) ?? [];
+    await Promise.allSettled([this.#handle?.ask('exit', { connections }), ...roundTrips]);
     // The messages to the other nodes reach their sockets at the end of this iteration of the event loop.
-    const done = (): unknown =>
-      setImmediate(() => {
-        Atomics.store(words, WORD_EXITED, 1);
-        Atomics.notify(words, WORD_EXITED);
-      });
-    this.#handle?.ask('exit', {}).then(done, done);
+    setImmediate(() => {
+      Atomics.store(words, WORD_EXITED, 1);
+      Atomics.notify(words, WORD_EXITED);
+    });
   }
 
   #request({ id, name, input }: Extract<ToThread, { kind: 'request' }>): void {
@@ -327,6 +331,8 @@ export class ThreadHost {
         return { kind: 'stats', stats: handle.stats() };
       case 'clock':
         return { kind: 'clock', nowMs: handle.now() };
+      case 'exitWitnesses':
+        return { kind: 'exitWitnesses', endpoints: this.#handle?.exitWitnesses() ?? [] };
       case 'identity':
         return { kind: 'identity', state: this.#identityState() };
       case 'identify': {

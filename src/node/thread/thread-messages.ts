@@ -1,4 +1,5 @@
 /** The messages between an application and its node's thread. They are plain values that can be cloned. */
+import type { Endpoint } from '../../model/endpoint.ts';
 import type { HostInterface } from '../../config/host-interface.ts';
 import type { ReloadReport } from '../../model/node/reload-report.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
@@ -80,7 +81,7 @@ export type ToThread =
   /** The application has caught up, so the queued messages can be sent. */
   | { readonly kind: 'more' }
   /** The process is exiting, and its thread is blocked on `WORD_EXITED`. */
-  | { readonly kind: 'exit' }
+  | { readonly kind: 'exit'; readonly connections?: readonly string[] }
   | { readonly kind: 'stop' };
 
 /** The messages from the node's thread, which arrive in the order that the node produced them. */
@@ -143,6 +144,7 @@ export type SyncRequest =
   | { readonly kind: 'view'; readonly basis: number }
   | { readonly kind: 'stats' }
   | { readonly kind: 'clock' }
+  | { readonly kind: 'exitWitnesses' }
   | { readonly kind: 'identity' }
   | { readonly kind: 'identify'; readonly certificate: PresentedCertificate }
   | { readonly kind: 'confirmShardMap'; readonly node: NodeId; readonly version: number };
@@ -152,6 +154,7 @@ export type SyncResponse =
   | { readonly kind: 'view'; readonly seq: number; readonly view: ViewDelta }
   | { readonly kind: 'stats'; readonly stats: NodeStats }
   | { readonly kind: 'clock'; readonly nowMs: number }
+  | { readonly kind: 'exitWitnesses'; readonly endpoints: readonly Endpoint[] }
   | { readonly kind: 'identity'; readonly state: IdentityState | undefined }
   | { readonly kind: 'identify'; readonly owner: CertificateOwner }
   | { readonly kind: 'confirmShardMap'; readonly success: boolean; readonly currentIndex: number };

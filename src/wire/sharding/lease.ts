@@ -97,13 +97,18 @@ export interface LeaseStall {
   readonly ms: number;
 }
 
-/** Like a release, but from a process that is exiting without a graceful stop. Every voter receives it (O-45). */
+/** Announces to every voter that a process is exiting without a graceful stop. It may still work on its shards (O-45). */
 export interface LeaseExit {
   readonly kind: 'exit';
   readonly node: NodeId;
   readonly boot: Boot;
+  /** The names of the TCP connections to the voters that are closed when the process has ended. */
+  readonly connections: readonly string[];
+  /** If the process leads this term, the voter that campaigns after its end. */
+  readonly succession?: { readonly term: Term; readonly to: NodeId };
 }
 
+export const EXIT_CONNECTIONS_MAX = 32;
 export const HELD_SHARDS_MAX = 8_192;
 
 export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease | LeaseExit | LeaseHolds | LeaseStall;
@@ -116,7 +121,9 @@ const RELEASE = 4;
 const TIMED_GRANT = 5;
 const HOLDS = 6;
 const STALL = 7;
-const EXIT = 8;
+/** Version 0.11.0 sends this, and moves the shards as soon as it receives it. */
+const BARE_EXIT = 8;
+const EXIT = 9;
 const REASON_NUMBERS: Readonly<Record<LeaseRefusalReason, number>> = { behind: 1, leftOut: 2, idInUse: 3 };
 const REASONS: readonly (LeaseRefusalReason | undefined)[] = [undefined, 'behind', 'leftOut', 'idInUse'];
 /** Flag 1 is unused. */
@@ -178,12 +185,14 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
     case 'stall':
       writer.u8(STALL).text(message.node).varint(message.boot).varint(message.ms);
       return;
-    case 'release':
     case 'exit':
-      writer
-        .u8(message.kind === 'exit' ? EXIT : RELEASE)
-        .text(message.node)
-        .varint(message.boot);
+      writer.u8(EXIT).text(message.node).varint(message.boot).varint(message.connections.length);
+      for (const name of message.connections) writer.text(name);
+      writer.varint(message.succession?.term ?? 0);
+      if (message.succession !== undefined) writer.text(message.succession.to);
+      return;
+    case 'release':
+      writer.u8(RELEASE).text(message.node).varint(message.boot);
   }
 }
 
@@ -217,13 +226,23 @@ function readLeaseMessage(reader: ByteReader): LeaseMessage {
     }
     case STALL:
       return { kind: 'stall', node, boot, ms: reader.varint() };
+    case BARE_EXIT:
+      return { kind: 'exit', node, boot, connections: [] };
     case EXIT:
-      return { kind: 'exit', node, boot };
+      return readExit(reader, node, boot);
     case RELEASE:
       return { kind: 'release', node, boot };
     default:
       throw new DecodeError(`lease message kind ${kind} is unknown`);
   }
+}
+
+function readExit(reader: ByteReader, node: NodeId, boot: Boot): LeaseExit {
+  const length = reader.varint();
+  if (length > EXIT_CONNECTIONS_MAX) throw new DecodeError(`an exit has more than ${EXIT_CONNECTIONS_MAX} connections`);
+  const exit = { kind: 'exit', node, boot, connections: Array.from({ length }, () => reader.text()) } as const;
+  const term = reader.varint() as Term;
+  return term === 0 ? exit : { ...exit, succession: { term, to: readId(reader, isNodeId) } };
 }
 
 function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {

@@ -228,7 +228,7 @@ export const BREAKS: readonly Break[] = [
   {
     id: 'O-23',
     mistake: 'an orderly stop goes without a word',
-    change: { file: 'src/core/sharding/sharding.js', rule: '!(hasLeader || isExit)', broken: 'true' },
+    change: { file: 'src/core/sharding/sharding.js', rule: 'isOutlived || !hasLeader', broken: 'true' },
   },
   {
     id: 'O-30',

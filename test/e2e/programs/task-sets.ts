@@ -7,6 +7,7 @@ import { writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Worker } from 'node:worker_threads';
 import type { Task } from '../../../src/tasks.ts';
 
 export interface TaskPlan {
@@ -20,6 +21,8 @@ export interface TaskPlan {
   readonly isListenerLate?: boolean;
   /** The listener runs after all others instead, as those of the package signal-exit do. */
   readonly wrapsEmit?: boolean;
+  /** Each task works in its own thread, in synchronous steps of this length, and appends them to this file. */
+  readonly workers?: { readonly stepMs: number; readonly file: string };
 }
 
 export interface TaskEvent {
@@ -47,11 +50,14 @@ for (const [set, keys] of Object.entries(plan.sets)) {
     const task = `${set}/${key}`;
     record('start', task, token);
     running.set(task, token);
+    const workerData = { ...plan.workers, task, token };
+    const worker = plan.workers && new Worker(new URL('blocking-steps.js', import.meta.url), { workerData });
     try {
       if (plan.fails === true) throw new Error('no password');
       if (!signal.aborted) await once(signal, 'abort');
       await sleep(plan.stopMs ?? 0);
     } finally {
+      await worker?.terminate();
       running.delete(task);
       record('end', task, token);
     }

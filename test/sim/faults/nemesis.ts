@@ -254,8 +254,8 @@ export class Nemesis {
     const simulation = this.#simulation;
     const { process } = machine;
     if (simulation.options.hasTasks === true && how === 'killed' && chance.isHit(0.5)) {
-      // As after an uncaught exception, the process ends at some point of its handover (O-45).
-      simulation.request(machine, { kind: 'exit' });
+      // As after an uncaught exception, the process ends at some point of its announcement (O-45).
+      simulation.request(machine, { kind: 'exit', connections: [process?.name ?? ''] });
       simulation.at(simulation.now + chance.between(0, 90), () => {
         if (machine.process === process) simulation.crash(machine, how);
       });

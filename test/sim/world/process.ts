@@ -43,6 +43,7 @@ export interface ProcessHost extends NetworkHost {
   readonly turnDelayMs: number;
   /** The number of turns between the core's self-checks. */
   readonly turnsBetweenChecks: number;
+  processes(): readonly SimulatedProcess[];
   onEvent(process: SimulatedProcess, event: NodeEvent): void;
   /** Called after every turn, once its effects have been performed. */
   afterTurn(process: SimulatedProcess): void;
@@ -293,6 +294,17 @@ export class SimulatedProcess {
     this.#storeWaiting.clear();
   }
 
+  /** In the simulation, the only connection of an exiting process is named after that process. */
+  #watchExit({ exit }: Extract<ClusterEffect, { kind: 'watchExit' }>): void {
+    const exiting = this.#host.processes().find(({ name }) => exit.connections.includes(name));
+    const report = (): void => {
+      const hasEnded = exiting?.isUp !== true;
+      this.receive({ kind: 'exitWatched', exit, hasEnded });
+      if (!hasEnded && this.#isUp) this.#host.at(this.#host.now + this.#chance.between(1, 50), report);
+    };
+    report();
+  }
+
   #resume(afterMs: number): void {
     this.clock.resume();
     this.#isPaused = false;
@@ -407,6 +419,9 @@ export class SimulatedProcess {
         return;
       case 'sendPeer':
         this.#links.send(effect.to, effect.endpoint, effect.bytes, effect.when === 'routine', effect.isUrgent);
+        return;
+      case 'watchExit':
+        this.#watchExit(effect);
         return;
       case 'persist':
       case 'identify':

@@ -39,6 +39,7 @@ import type { Features } from '../replica/features.ts';
 import type { Replica } from '../replica/replica.ts';
 import { unreadableEntry } from '../replica/unreadable-state.ts';
 import { LeaseRelay, type LeaseRelayContext } from './lease-relay.ts';
+import { ProcessExits, type ProcessExitsContext } from './process-exits.ts';
 import type { ShardHolds } from './shard-holds.ts';
 import {
   ShardStateTransfer,
@@ -53,7 +54,6 @@ import type { ClusterHash } from './cluster-hash.ts';
  * is outside the Raft group.
  */
 const ROUTES_MAX = 8_192;
-const EXIT_RECIPIENTS_MAX = 32;
 
 /** The latest inputs to the sharding core, which are kept so that only changes are passed on. */
 interface LastInputs {
@@ -68,6 +68,7 @@ interface LastInputs {
 
 type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router'> &
   ShardStateTransferContext &
+  ProcessExitsContext &
   LeaseRelayContext & {
     readonly gossip: Pick<Gossip, 'publishUrgently'>;
     readonly livenessWatch: Pick<LivenessWatch, 'onRenewal'>;
@@ -93,7 +94,7 @@ type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router
       readonly self: MemberId;
       readonly watches: Pick<KvWatches, 'flush'>;
     };
-    readonly peers: Pick<Peers, 'peer' | 'shardCandidates' | 'tags' | 'traits' | 'withVoterRole'>;
+    readonly peers: Pick<Peers, 'peer' | 'shardCandidates' | 'tags' | 'traits'>;
     readonly shardHolds: Pick<ShardHolds, 'onHeld'>;
     readonly startCheck: Pick<StartCheck, 'isReplaying'>;
   };
@@ -102,6 +103,7 @@ export class ShardingDriver {
   readonly sharding: Sharding;
   readonly stateTransfer: ShardStateTransfer;
   readonly relay: LeaseRelay;
+  readonly exits: ProcessExits;
   readonly #context: ShardingDriverContext;
   /** The latest map, while it may be older than one that this node reported before it restarted. */
   #unreportedMap: ShardMap | undefined;
@@ -128,6 +130,7 @@ export class ShardingDriver {
     this.sharding = sharding;
     this.stateTransfer = new ShardStateTransfer(context, sharding.boot);
     this.relay = new LeaseRelay(context);
+    this.exits = new ProcessExits(context, this);
   }
 
   /** This process's boot ID. It is generated at startup, and changes with `renewOwnership` and `onAttachment`. */
@@ -421,8 +424,7 @@ export class ShardingDriver {
     if (!this.#mayActFor(lease.node, from, message.relayFor)) return;
     if (this.#isExcluded(lease.node)) return;
     const isDirect = message.relayFor === undefined;
-    if (lease.kind === 'exit' && this.#election === undefined)
-      this.step({ kind: 'received', message: lease }, now, effects);
+    if (lease.kind === 'exit') this.exits.onAnnounced(lease, now, effects);
     const isFollower = !isDirect || !ownMember.replica.isInGroup(from);
     const isFromHolder = lease.kind === 'renew' || lease.kind === 'release' || lease.kind === 'exit';
     if (isDirect && isFollower && isFromHolder) this.relay.onRequest(lease);
@@ -432,6 +434,7 @@ export class ShardingDriver {
       if (isDirect) this.relay.toLeader({ bytes: message.bytes, relayFor: lease.node }, mayWait, now, effects);
       return;
     }
+    if (lease.kind === 'exit') return;
     if (isFollower && holder !== undefined) livenessWatch.onRenewal(holder, now);
     if (this.#routes.has(lease.node) || this.#routes.size < ROUTES_MAX) this.#routes.set(lease.node, from);
     this.step({ kind: 'received', message: lease }, now, effects);
@@ -467,14 +470,6 @@ export class ShardingDriver {
       case 'sendToLeader': {
         const { replica, self } = ownMember;
         const bytes = encodeLeaseMessage(effect.message);
-        if (effect.message.kind === 'exit') {
-          // Any of them can be the next leader. With a standalone etcd, so can every node with that role.
-          const { voters } = replica.configuration;
-          const members = replica.hasVoters ? voters : peers.withVoterRole().map(({ member }) => member);
-          for (const to of members.filter((member) => member !== self).slice(0, EXIT_RECIPIENTS_MAX))
-            router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects);
-          return;
-        }
         if (!replica.isInGroup(self)) {
           this.#relayed = { voter: replica.followed, at: now };
           replica.sendThroughVoter(bytes, now, effects);

@@ -56,6 +56,12 @@ export type HolderReport = Readonly<
   Pick<Holder, 'releasedVersion' | 'isReleasing' | 'isResending' | 'isStopping' | 'held'>
 >;
 
+/** The time at which a process that is exiting was last known to run, until it has ended. */
+export type ExitStatus = number | 'ended';
+
+/** If an exit is forgotten, the shards move when the lease has expired. */
+export const EXITS_MAX = 64;
+
 /** An owner is considered gone only strictly after its lease has expired, so deadlines are set this much later. */
 const STRICTLY_LATER_MS = 0.001;
 
@@ -77,6 +83,8 @@ export class Grants {
    * For each gracefully stopped owner, the time until which its shards are reserved for its return (`restartGraceMs`).
    */
   readonly #awaitedUntil: Map<string, number> = new Map();
+  /** When each process that is exiting was last known to run. */
+  readonly #exitingAt: Map<string, number> = new Map();
   readonly #reportedDeadAt: ReadonlyMap<NodeId, number>;
   /** The time at which the connection to the previous leader broke, if it did (O-19). */
   #predecessorLostAt: number = Number.POSITIVE_INFINITY;
@@ -268,10 +276,12 @@ export class Grants {
     this.#hasChanged = true;
   }
 
-  /** Called when a process has reported that it is exiting without a graceful stop. That counts as a failure (O-45). */
-  onExit(pair: OwnerPair): void {
-    if (this.#isSelf(pair)) return;
-    this.#holders.end(pair);
+  /** Called for a process that exits without a graceful stop. That counts as a failure (O-45). */
+  onExit(pair: OwnerPair, status: ExitStatus): void {
+    if (this.#isSelf(pair) || this.#rules.mayOutlive(pair.boot, 'exit')) return;
+    if (status === 'ended') this.#holders.end(pair);
+    else this.#exitingAt.set(keyOf(pair), status);
+    if (this.#exitingAt.size > EXITS_MAX) this.#exitingAt.delete(this.#exitingAt.keys().next().value as string);
     this.#hasChanged = true;
   }
 
@@ -531,7 +541,8 @@ export class Grants {
   #exemptAt(pair: OwnerPair): number {
     const prior = this.#election.priorLeaseHolder;
     if (pair.node !== prior?.node || this.#holders.find(pair)?.grantedAt !== undefined) return Number.POSITIVE_INFINITY;
-    if (this.#rules.mayOutlive(pair.boot, 'leadership')) return Number.POSITIVE_INFINITY;
+    if (this.#rules.mayOutlive(pair.boot, 'leadership') || this.#exitingAt.has(keyOf(pair)))
+      return Number.POSITIVE_INFINITY;
     return this.#rules.priorGrantsEndAt({ ledAt: prior.ledAt, waitMs: leaderWaitMs(this.#config) });
   }
 
@@ -542,7 +553,10 @@ export class Grants {
   #goneAt(pair: OwnerPair): number {
     if (this.#isSelf(pair)) return Number.POSITIVE_INFINITY;
     const recordedAt = this.#holders.find(pair)?.grantedAt;
-    return this.#rules.lastGrantAt({ electedAt: this.#election.electedAt, recordedAt }) + leaderWaitMs(this.#config);
+    const grantedAt = this.#rules.lastGrantAt({ electedAt: this.#election.electedAt, recordedAt });
+    // The threads of an exiting process can outlast its node, so each sign of life counts like a grant (O-45).
+    const exitingAt = this.#exitingAt.size === 0 ? undefined : this.#exitingAt.get(keyOf(pair));
+    return Math.max(grantedAt, exitingAt ?? grantedAt) + leaderWaitMs(this.#config);
   }
 
   /** Returns the time after which plans take the shards of a process that has stopped renewing (O-27, O-42). */

@@ -54,6 +54,10 @@ export class TaskDeployment {
     this.#nodes.set(node, { process: child, gossip, management });
   }
 
+  has(node: number): boolean {
+    return this.#nodes.has(node);
+  }
+
   signal(node: number, signal: NodeJS.Signals): void {
     this.#nodes.get(node)?.process.signal(signal);
   }
