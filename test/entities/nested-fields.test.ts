@@ -110,6 +110,14 @@ describe('an entity that an earlier release has saved', () => {
     assert.deepEqual(warnings, ['this.state.place.single']);
   });
 
+  it('keeps a variant, and the warning about it, when it is saved again', async (t) => {
+    const { run, storeOld, warnings } = await start(t);
+    await storeOld('a', { kind: 'cash' });
+    await run('a', { kind: 'card', number: '' }, (state) => (state.place['kind'] = 'coins'));
+    assert.deepEqual(await run('a', { kind: 'card', number: '', cvc: '' }), { kind: 'coins' });
+    assert.deepEqual(warnings, ['this.state.place.number', 'this.state.place.cvc']);
+  });
+
   it('does not take a deleted entry with a computed name for a new one', async (t) => {
     const { run, storeOld } = await start(t);
     await storeOld('bob', {});

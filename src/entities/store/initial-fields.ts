@@ -10,8 +10,16 @@ export type FieldPath = readonly string[];
 /** The fields of a plain object, each with its own fields if it is a plain object too. */
 export type Shape = readonly (string | readonly [string, Shape])[];
 
-/** The initial fields that a nested object lacks, and whether a method has put it in the place of another object. */
-export type Absence = readonly [path: FieldPath, fields: readonly string[], isReplacement?: true];
+/** What a nested object lacks. This is stored as JSON. */
+export interface Absence {
+  readonly at: FieldPath;
+  /** The initial fields that it lacks. */
+  readonly fields: readonly string[];
+  /** Those of them that it has lacked since a release before 0.12.0, which did not record whether they were deleted. */
+  readonly undecided?: readonly string[] | undefined;
+  /** Whether a method has put the object in the place of another one. */
+  readonly isReplacement?: true | undefined;
+}
 
 /** The objects that have had all initial fields of their place, so that whatever they lack was deleted from them. */
 const ORIGINALS: WeakSet<object> = new WeakSet();
@@ -33,13 +41,21 @@ export function markOriginal(object: object): void {
 
 export class InitialFields implements MissingFields {
   readonly #shape: Shape;
+  /** The undecided fields of the loaded objects. A field is decided once a method has set it, or replaced its object. */
+  readonly #undecided: Map<object, readonly string[]> | undefined;
 
   /** During a rolling deployment, this version must also remember the deletion of a field that only the other one has. */
-  constructor(shape: Shape, deleted: readonly string[], absent: readonly Absence[]) {
+  constructor(
+    shape: Shape,
+    deleted: readonly string[],
+    absent: readonly Absence[],
+    undecided: Map<object, readonly string[]>,
+  ) {
     this.#shape = absent.reduce(
-      (known, [path, fields]) => withFields(known, path, fields),
+      (known, { at, fields }) => withFields(known, at, fields),
       withFields(shape, [], deleted),
     );
+    this.#undecided = undecided.size > 0 ? undecided : undefined;
   }
 
   deletedFrom(state: Record<string, unknown>): string[] {
@@ -54,11 +70,14 @@ export class InitialFields implements MissingFields {
         const [field, nested] = one;
         const member = Object.hasOwn(object, field) ? object[field] : undefined;
         if (!isRecord(member)) continue;
-        const place = [...path, field];
-        const missing = missingFrom(member, nested);
-        if (missing.length === 0) markOriginal(member);
-        else found.push(ORIGINALS.has(member) ? [place, missing] : [place, missing, true]);
-        visit(member, nested, place);
+        const at = [...path, field];
+        const fields = missingFrom(member, nested);
+        const undecided = this.#undecided?.get(member)?.filter((name) => fields.includes(name)) ?? [];
+        if (this.#undecided?.has(member) === true) this.#undecided.set(member, undecided);
+        const isReplacement = ORIGINALS.has(member) ? undefined : true;
+        if (fields.length === 0) markOriginal(member);
+        else found.push({ at, fields, undecided: undecided.length > 0 ? undecided : undefined, isReplacement });
+        visit(member, nested, at);
       }
     };
     visit(state, this.#shape, []);

@@ -37,34 +37,40 @@ export function loadState(initial: unknown, saved: string, firstShape: Shape | u
   const lines = splitState(saved);
   const deleted = JSON.parse(lines.deleted ?? '[]') as string[];
   const absent = JSON.parse(lines.absent ?? '[]') as Absence[];
-  const absences = new Map(absent.map((one) => [JSON.stringify(one[0]), one]));
+  const absences = new Map(
+    [{ at: [], fields: deleted }, ...absent].map((one: Absence) => [JSON.stringify(one.at), one]),
+  );
   const undecided: FieldPath[] = [];
+  const undecidedIn = new Map<object, readonly string[]>();
   let values: Fields | undefined;
 
   const fill = (object: Fields, model: Fields, path: FieldPath, first: Shape | undefined): void => {
-    const [, removed = [], isReplacement] =
-      path.length === 0 ? [path, deleted] : (absences.get(JSON.stringify(path)) ?? []);
-    if (isReplacement !== true) markOriginal(object);
+    const absence = absences.get(JSON.stringify(path));
+    if (absence?.isReplacement !== true) markOriginal(object);
     else if (isOtherVariant(object, model)) return;
-    const known = new Set(removed);
-    const mayBeDeleted =
-      path.length > 0 && lines.absent === undefined ? possiblyDeleted(object, model, first) : undefined;
+    const isOld = path.length > 0 && lines.absent === undefined;
+    const doubts = isOld ? fieldsBeforeUpgrade(model, first) : new Set(absence?.undecided);
+    const mayBeVariant = [...doubts].some((field) => !Object.hasOwn(object, field)) && isOtherVariant(object, model);
+    const removed = new Set(absence?.fields).difference(doubts);
+    const stillUndecided: string[] = [];
     for (const [field, value] of Object.entries(model)) {
       if (Object.hasOwn(object, field)) {
         const member = object[field];
         if (isRecord(member) && isRecord(value)) fill(member, value, [...path, field], nestedShape(first, field));
-      } else if (value === undefined || known.has(field)) continue;
-      else if (mayBeDeleted?.has(field) === true) undecided.push([...path, field]);
+      } else if (value === undefined || removed.has(field)) continue;
+      else if (mayBeVariant || doubts.has(field)) stillUndecided.push(field);
       else {
         values ??= copyState(initial) as Fields;
         const copy = path.reduce((parent, key) => parent[key] as Fields, values)[field];
         Object.defineProperty(object, field, { value: copy, writable: true, enumerable: true, configurable: true });
       }
     }
+    if (stillUndecided.length > 0) undecidedIn.set(object, stillUndecided);
+    for (const field of stillUndecided) undecided.push([...path, field]);
   };
 
   if (isRecord(state) && isRecord(initial)) fill(state, initial, [], firstShape);
-  const initialFields = new InitialFields(shapeOf(initial), deleted, absent);
+  const initialFields = new InitialFields(shapeOf(initial), deleted, absent, undecidedIn);
   return { state, initialFields, hasNewFields: values !== undefined, undecided };
 }
 
@@ -81,13 +87,11 @@ function isOtherVariant(object: Fields, model: Fields): boolean {
 }
 
 /** Returns the initial fields that may have existed when a release before 0.12.0 saved the object. */
-function possiblyDeleted(object: Fields, model: Fields, first: Shape | undefined): ReadonlySet<string> {
+function fieldsBeforeUpgrade(model: Fields, first: Shape | undefined): ReadonlySet<string> {
   const earlier = first && fieldsOf(first);
   // If fields have disappeared as well, their names may be computed, for example from the entity's key.
   const isExtension = earlier?.every((field) => Object.hasOwn(model, field)) === true;
-  const mayBeVariant =
-    earlier?.some((field) => !Object.hasOwn(object, field)) === true && isOtherVariant(object, model);
-  return new Set(isExtension && !mayBeVariant ? earlier : Object.keys(model));
+  return new Set(isExtension ? earlier : fieldsOf(shapeOf(model)));
 }
 
 /** An object that the first shape does not have has had no initial fields. */
