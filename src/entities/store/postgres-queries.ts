@@ -34,8 +34,8 @@ interface PgQuery {
 interface PgClient {
   query(query: PgQuery): ReturnType<PostgresPool['query']>;
   release(isBroken: boolean): void;
-  on(event: 'error', listener: () => void): void;
   off(event: 'error', listener: () => void): void;
+  on(event: 'error', listener: () => void): void;
   on(event: 'notice', listener: (notice: { readonly routine?: string }) => void): void;
 }
 

@@ -49,6 +49,15 @@ const leaseMessages: fc.Arbitrary<LeaseMessage> = fc.oneof(
     reason: fc.constantFrom('behind' as const, 'leftOut' as const, 'idInUse' as const),
   }),
   plain({ kind: fc.constant('release' as const), node: nodeIds, boot: safe.map(boot) }),
+  plain({
+    exit: plain({
+      kind: fc.constant('exit' as const),
+      node: nodeIds,
+      boot: safe.map(boot),
+      connections: fc.array(fc.string(), { maxLength: 4 }),
+    }),
+    succession: plain({ term: terms, to: nodeIds }),
+  }).chain(({ exit, succession }) => fc.constantFrom(exit, { ...exit, succession })),
 );
 
 interface Assignment {
