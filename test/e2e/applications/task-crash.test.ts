@@ -77,7 +77,7 @@ for (const isSecured of IS_SOAK ? [false, true] : [false])
       );
     const plan = { sets: { relay: 12 }, workers: { stepMs: 600, file } };
     for (const node of [0, 1, 2]) await deployment.start(node, plan);
-    const crashes = Number(process.env['CRASHES'] ?? budget({ quick: 1, full: 10, long: 50 }));
+    const crashes = budget({ quick: 1, full: 10, long: 50 });
     for (let round = 0; round < crashes; round++) {
       if (round > 0) await deployment.start([0, 1, 2].find((node) => !deployment.has(node)) as number, plan);
       await deployment.whenSpread([4, 4, 4]);
