@@ -149,6 +149,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'cmd/funkctl-removal',
   'cmd/funkctl-status',
   'cmd/help',
+  'io/no-context',
   'deploy-secrets',
   'integration/foreign-hosts',
   'integration/huge-values',

@@ -261,7 +261,7 @@ export class ThreadHost {
         this.#store?.receive(message);
         return;
       case 'exit':
-        void this.#exit(message.connections ?? []);
+        void this.#exit(message.connections);
         return;
       case 'more':
         this.#queue.flush();

@@ -81,7 +81,7 @@ export type ToThread =
   /** The application has caught up, so the queued messages can be sent. */
   | { readonly kind: 'more' }
   /** The process is exiting, and its thread is blocked on `WORD_EXITED`. */
-  | { readonly kind: 'exit'; readonly connections?: readonly string[] }
+  | { readonly kind: 'exit'; readonly connections: readonly string[] }
   | { readonly kind: 'stop' };
 
 /** The messages from the node's thread, which arrive in the order that the node produced them. */

@@ -16,7 +16,7 @@ import type { Logger } from '../../model/ports/logger.ts';
 import * as handleErrors from '../../api/handle-errors.ts';
 import * as kvErrors from '../../api/kv/kv-errors.ts';
 import { toAcquireCall, toReleaseCall } from './hook-call-columns.ts';
-import { handOverAtExit } from './process-exit.ts';
+import { connectUntilExit, EXIT_DELAY_MS, handOverAtExit } from './process-exit.ts';
 import { ownershipMemory } from './shared-ownership.ts';
 import { HookOverError } from '../../model/ports/shard-hooks.ts';
 import { type ErrorClass, errorFrom } from './thread-failures.ts';
@@ -277,7 +277,9 @@ export class ThreadNode implements NodeRunner {
   }
 
   #handOver(): (deadlineMs: number) => void {
-    this.#post({ kind: 'exit' });
+    const response = this.#hasEnded ? undefined : this.#syncCalls?.call({ kind: 'exitWitnesses' }, EXIT_DELAY_MS);
+    const endpoints = response?.kind === 'exitWitnesses' ? response.endpoints : [];
+    this.#post({ kind: 'exit', connections: endpoints.flatMap((to) => connectUntilExit(to) ?? []) });
     const words = new Int32Array(this.#memory.words);
     return (deadlineMs) => {
       if (!this.#hasEnded) Atomics.wait(words, WORD_EXITED, 0, deadlineMs - performance.now());
