@@ -121,7 +121,7 @@ const RELEASE = 4;
 const TIMED_GRANT = 5;
 const HOLDS = 6;
 const STALL = 7;
-/** Version 0.11.0 sends this, and moves the shards as soon as it receives it. */
+/** Version 0.11.0 sends this. It names no connections, so the shards wait for the lease. */
 const BARE_EXIT = 8;
 const EXIT = 9;
 const REASON_NUMBERS: Readonly<Record<LeaseRefusalReason, number>> = { behind: 1, leftOut: 2, idInUse: 3 };

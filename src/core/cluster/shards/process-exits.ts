@@ -17,7 +17,7 @@ const LAST_TRANSFER_SEQ: number = 2 ** 31;
 
 export interface ProcessExitsContext extends Pick<BaseContext, 'config' | 'router'> {
   readonly ownMember: {
-    readonly replica: Pick<Replica, 'configuration' | 'hasVoters' | 'isLeader' | 'raft' | 'step'>;
+    readonly replica: Pick<Replica, 'configuration' | 'hasVoters' | 'isLeader' | 'raft' | 'raftLeader' | 'step'>;
     readonly self: MemberId;
   };
   readonly peers: Pick<Peers, 'memberIdOf' | 'peer' | 'unfit' | 'withVoterRole'>;
@@ -61,9 +61,12 @@ export class ProcessExits {
     for (const { member } of voters) router.send(member, { kind: 'lease', bytes, relayFor: undefined }, effects);
   }
 
-  onAnnounced(exit: LeaseExit, now: MonotonicMs, effects: ClusterEffect[]): void {
+  onAnnounced({ succession, ...exit }: LeaseExit, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { raft, raftLeader } = this.#context.ownMember.replica;
+    // Any lease holder can announce an exit, but only the current leader may start an election that bypasses its lease.
+    const isLeader = raftLeader !== undefined && nodeIdOf(raftLeader) === exit.node && succession?.term === raft?.term;
     this.#shards.step({ kind: 'received', message: exit }, now, effects);
-    effects.push({ kind: 'watchExit', exit });
+    effects.push({ kind: 'watchExit', exit: isLeader && succession !== undefined ? { ...exit, succession } : exit });
   }
 
   onWatched(
