@@ -7,12 +7,12 @@ import type { Random } from '../base/random.ts';
 import type { Discovered, NodeHandle } from '../api/node-handle.ts';
 import { listSiblingSlots } from '../io/storage/sibling-slots.ts';
 import type { Endpoint } from '../model/endpoint.ts';
-import { isPresent } from '../model/gossip/member.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { Discovery } from '../servers/discovery/discovery.ts';
 import { type DiscoveredPeer, strandedText, type StrandedNode } from '../servers/discovery/other-networks.ts';
+import { listOutsiders } from './health/discovered-peers.ts';
 import { isHostIn } from '../wire/memberlist/network.ts';
 
 /**
@@ -27,8 +27,6 @@ const STRANDED_MS = 5_000;
 const SIBLING_MS = 6_000;
 /** The interval between queries for the advertised nodes that a new node has not joined. */
 const POLL_MS = 1_000;
-/** Anyone on the link can advertise nodes. */
-const POLLED_MAX = 32;
 /** One of these events follows every change of the node's cluster. */
 const CLUSTER_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set([
   'clusterFounded',
@@ -69,9 +67,8 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
   };
   const onPoll = (): void => {
     isPollDue = false;
-    const members = new Set(handle.view().members.flatMap((member) => (isPresent(member) ? [member.name] : [])));
-    const isDue = ({ nodeId, silentMs }: DiscoveredPeer): boolean => !members.has(nodeId) && silentMs >= POLL_MS;
-    discovery.confirm(allowedPeers(discovery.peers(), options.config()).filter(isDue).slice(0, POLLED_MAX));
+    const outsiders = listOutsiders(allowedPeers(discovery.peers(), options.config()), handle.view());
+    discovery.confirm(outsiders.filter(({ silentMs }) => silentMs >= POLL_MS));
     report({ gossip: [], searched: false });
   };
   const discovery = new Discovery({

@@ -5,7 +5,7 @@
  */
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { ClusterPair, DiscoveredNode } from '../../model/health/health-report.ts';
-import { isPresent } from '../../model/gossip/member.ts';
+import { isOutsider } from '../../model/gossip/advertised-node.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { DiscoveredPeer } from '../../servers/discovery/other-networks.ts';
 import type { PortChecks } from './port-checks.ts';
@@ -59,7 +59,7 @@ export class DiscoveredPeers {
     this.#suspicions = new Map();
     const found: UnjoinedNodes = { unreachable: [], otherClusters: [] };
     const queried: DiscoveredPeer[] = [];
-    for (const peer of outsiders(this.#discovery.peers(), view)) {
+    for (const peer of listOutsiders(this.#discovery.peers(), view)) {
       const address = formatEndpoint(peer.endpoint);
       const isUnreachable = peer.isStranded || this.#isClosed(peer, now);
       const [ours, theirs] = [view.clusterId, peer.clusterId];
@@ -98,16 +98,12 @@ export class DiscoveredPeers {
   }
 }
 
-/** Omits running members. */
-function outsiders(peers: readonly DiscoveredPeer[], view: NodeView): DiscoveredPeer[] {
+/** Omits running members, and limits the number of the others. */
+export function listOutsiders(peers: readonly DiscoveredPeer[], view: NodeView): DiscoveredPeer[] {
   if (peers.length === 0) return [];
   const members = new Map(view.members.map((member) => [member.name, member]));
-  const isOutside = ({ nodeId }: DiscoveredPeer): boolean => {
-    const member = members.get(nodeId);
-    return member === undefined || !isPresent(member);
-  };
   return peers
-    .filter(isOutside)
+    .filter((peer) => isOutsider(peer, view.id, members.get(peer.nodeId)))
     .sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
     .slice(0, TESTED_MAX);
 }

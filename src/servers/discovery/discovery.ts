@@ -17,7 +17,16 @@ import { keyOfLink, type MdnsInterface, type MdnsLink, type InterfaceScope } fro
 import { type LinkChange, MdnsLinks } from './mdns-links.ts';
 import type { ReceivedQuery } from './mdns-socket.ts';
 import { RateLimit } from './rate-limit.ts';
-import { type DnsRecord, keyOfRecord, labelOf, parseInstanceLabel, SERVICE_TYPE, type ServiceKind } from './records.ts';
+import {
+  announcedClusterId,
+  type DnsRecord,
+  instanceLabel,
+  keyOfRecord,
+  labelOf,
+  parseInstanceLabel,
+  SERVICE_TYPE,
+  type ServiceKind,
+} from './records.ts';
 import { Schedule } from './schedule.ts';
 import { chooseNetwork } from './network-choice.ts';
 import { type DiscoveredPeer, OtherNetworks, type StrandedNode } from './other-networks.ts';
@@ -94,6 +103,8 @@ export class Discovery implements AsyncDisposable {
   /** The current interface. */
   #on: MdnsInterface;
   #table: ServiceTable;
+  /** The records of another process with this node's ID. In `#table`, they and this node's own replace each other. */
+  #namesakes: ServiceTable;
   readonly #nodes: Map<string, FoundNode> = new Map();
   /**
    * All endpoints that this process has ever announced. Other hosts on the link keep old endpoints in their caches for
@@ -126,6 +137,7 @@ export class Discovery implements AsyncDisposable {
     this.#on = options.interface;
     this.#announcement = new Announcement(options, {});
     this.#table = tableFor(options.interface);
+    this.#namesakes = tableFor(options.interface);
   }
 
   /**
@@ -160,6 +172,7 @@ export class Discovery implements AsyncDisposable {
     this.#replaceAnnouncement(endpoints);
     const gone = this.#table.found();
     this.#table = tableFor(on);
+    this.#namesakes = tableFor(on);
     this.#apply({ found: [], gone });
     // Send the goodbye first. If the link is unchanged, a later goodbye would withdraw the new announcement.
     if (!before.isEmpty) await left?.respond(before.goodbye());
@@ -187,7 +200,24 @@ export class Discovery implements AsyncDisposable {
 
   /** Returns the gossip addresses of the other nodes with the same cluster name, including those on other networks. */
   peers(): DiscoveredPeer[] {
-    return this.#others.peers(this.#table, (service) => this.#endpointOf(service), performance.now());
+    const now = performance.now();
+    const { nodeId } = this.#options;
+    this.#namesakes.expire(now);
+    const namesakes = this.#namesakes.found().flatMap((service) => {
+      const node = this.#nodeOf(service);
+      if (node?.kind !== 'serf' || node.nodeId !== nodeId) return [];
+      const { instance, text } = service;
+      const silentMs = now - this.#namesakes.heardAt(service);
+      return {
+        nodeId,
+        instance,
+        endpoint: node.endpoint,
+        clusterId: announcedClusterId(text),
+        silentMs,
+        isStranded: false,
+      };
+    });
+    return [...this.#others.peers(this.#table, (service) => this.#endpointOf(service), now), ...namesakes];
   }
 
   /** Queries the peers' records again, to find out whether they are still running, and in which cluster (RFC 6762 §10.4). */
@@ -398,8 +428,17 @@ export class Discovery implements AsyncDisposable {
     // Another process has withdrawn our records, so all caches will drop them within a second (RFC 6762 §10.1).
     // Announce them again.
     if (this.#withdrawsOurRecords(records) && this.#reannouncements.take(now)) this.#schedule.announce(now);
+    if (this.#isFromNamesake(records)) this.#namesakes.take(records, now);
     this.#apply(this.#table.take(records, now, keyOfLink(link)), link);
     this.#sleep();
+  }
+
+  /** Returns whether these records give this node's name to a gossip endpoint that it does not announce. */
+  #isFromNamesake(records: readonly DnsRecord[]): boolean {
+    const own = instanceLabel(this.#options, 'serf');
+    const service = records.find(({ type, name }) => type === 'SRV' && labelOf(name) === own);
+    if (service === undefined) return false;
+    return !this.#announcement.everything().additionals.map(keyOfRecord).includes(keyOfRecord(service));
   }
 
   /** Returns whether these records withdraw any of ours. */

@@ -73,6 +73,20 @@ describe('a new --zeroconf node', { skip: skipWithoutNamespaces() }, () => {
     }
   });
 
+  itInSoak('does the same if both machines give their node the same ID', async () => {
+    await using lan = new Machines(2);
+    const named = ['--node-id', 'web'];
+    await logs(lan.node(1, SECRET, ...named), SERVING);
+    const second = lan.node(2, TRUNCATED, ...named);
+    await logs(second, /node web belongs to a running cluster .* the secrets or gossip keys differ/);
+    await sleep(RESTART_MS);
+    assert.doesNotMatch(second.output, SERVING);
+    await pressCtrlC(second);
+    await logs(lan.node(2, TRUNCATED, ...named, '--bootstrap'), SERVING);
+    await lan.untilPrinted(1, SECRET, 'check', TWO_CLUSTERS);
+    await lan.untilPrinted(2, TRUNCATED, 'check', TWO_CLUSTERS);
+  });
+
   itInSoak('keeps waiting while an unsecured cluster restarts, and joins it once it has no secret either', async () => {
     await using lan = new Machines(2);
     const first = lan.node(1, undefined);

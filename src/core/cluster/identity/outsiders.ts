@@ -1,12 +1,11 @@
 /**
  * Tracks the nodes that mDNS advertises with this cluster's name, but that this node has not joined, for example because
- * their secret differs. A new node creates no cluster while there is one, because both sides would grant the same locks
+ * their secret differs. A new node creates no cluster while such a node exists, because both sides would grant the same locks
  * (raft.md 9.5). Nodes announce themselves before they search, so of two that start together, at least one waits.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { formatEndpoint } from '../../../model/endpoint.ts';
-import type { AdvertisedNode } from '../../../model/gossip/advertised-node.ts';
-import { isPresent } from '../../../model/gossip/member.ts';
+import { type AdvertisedNode, isOutsider } from '../../../model/gossip/advertised-node.ts';
 import { isNodeId, type NodeId } from '../../../model/ids.ts';
 import type { Serf } from '../../serf/serf.ts';
 import type { Peers } from '../peers/peers.ts';
@@ -18,6 +17,7 @@ const RUNNING_MS = 2_000;
 const REMEMBERED_MAX = 16;
 
 interface OutsidersContext {
+  readonly config: { readonly nodeId: string };
   readonly serf: Pick<Serf, 'member'>;
   readonly peers: Pick<Peers, 'joinFailureAt'>;
 }
@@ -95,8 +95,8 @@ export class Outsiders {
     return this.#advertised.some(({ nodeId }) => nodeId === node.nodeId);
   }
 
-  #isOutside({ nodeId }: AdvertisedNode): boolean {
-    const member = this.#context.serf.member(nodeId);
-    return member === undefined || !isPresent(member);
+  #isOutside(node: AdvertisedNode): boolean {
+    const { config, serf } = this.#context;
+    return isOutsider(node, config.nodeId, serf.member(node.nodeId));
   }
 }

@@ -17,6 +17,7 @@ class Lan {
   status: Member['status'] | undefined;
   failure: JoinFailure | undefined;
   readonly outsiders: Outsiders = new Outsiders({
+    config: { nodeId: 'n1' },
     serf: { member: () => this.status && stub<Member>({ status: this.status }) },
     peers: { joinFailureAt: () => this.failure },
   });
@@ -56,6 +57,10 @@ describe('an advertised node without a cluster', () => {
 
   it('is awaited if it is a failed member that still responds', () => {
     assert.ok(new Lan().waitsAfter(100, { status: 'failed' }));
+  });
+
+  it("is awaited if it has this node's own ID", () => {
+    assert.ok(new Lan().waitsAfter(100, { node: { nodeId: 'n1' }, status: 'alive' }));
   });
 
   it('is ignored if its name is not a node ID, because the name would appear in messages', () => {
