@@ -18,10 +18,10 @@ interface Service {
   read(shard: number): string | undefined;
 }
 
-async function start(t: TestContext): Promise<Service> {
+async function start(t: TestContext, releaseTimeout = 30_000): Promise<Service> {
   const caches = new Map<string, Map<number, string>>();
   const cluster = await startCluster({
-    nodeOptions: { shards: SHARDS.length },
+    nodeOptions: { shards: SHARDS.length, releaseTimeout },
     setup: ({ id }) => {
       const cache = new Map<number, string>();
       caches.set(id, cache);
@@ -84,4 +84,17 @@ it('is omitted if the work finishes only after the hook has run', async (t) => {
   await stopped;
   await until(() => countServed() === SHARDS.length);
   assert.deepEqual([read(shard), read(other.shard)], ['loaded', 'current']);
+});
+
+it('is omitted if one request finishes after the hook, while a long poll stays open', async (t) => {
+  const { node, owned, cache, read, countServed } = await start(t, 3_000);
+  const [{ shard, hold }] = owned;
+  const [end] = [hold(), hold()];
+  cache.set(shard, 'outdated');
+  const stopped = node.stop();
+  await until(() => !cache.has(shard));
+  end?.();
+  await stopped;
+  await until(() => countServed() === SHARDS.length);
+  assert.equal(read(shard), 'loaded');
 });

@@ -125,7 +125,8 @@ export interface ShardHooks {
    * `now()`), this node logs an error and loses its lease, and the shards move once the lease has expired. It is safe
    * to resolve after the signal has been aborted. The list can include shards that the application has not loaded, or
    * has discarded in a superseded call, so hand over only the state that it has. Shards that a hold or a routed request
-   * still uses are listed in a later call, after that work or a second. Default: shards are released immediately.
+   * still uses are listed in a later call, when that work has finished or after one second, unless they are served again
+   * by then. Default: shards are released immediately.
    */
   readonly onRelease?: (shards: readonly ShardId[], deadlineMs: number, release: ShardRelease) => Promise<void>;
   /**

@@ -97,6 +97,8 @@ class Tenure {
   #ended: OwnershipEndedError | undefined;
   /** The time until which entities accept calls if the application holds the shard. */
   acceptsCallsUntil = Number.POSITIVE_INFINITY;
+  /** The number of explicit holds that have ended. */
+  finishedCount = 0;
   #holds = 0;
   /** The holds of the application's own code, which includes its tasks. */
   #applicationHolds = 0;
@@ -136,6 +138,7 @@ class Tenure {
     return () => {
       if (!isHeld) return;
       isHeld = false;
+      if (holder === 'application') this.finishedCount += 1;
       count(-1);
       if (this.#holds === 0) this.#onFree?.();
     };
@@ -426,6 +429,12 @@ export class Ownerships implements HostedOwnerships {
   /** Returns true if a hold or a routed request may still change the application's data for this shard. */
   isInUse(slot: OwnedSlot): boolean {
     return this.#listHeld(slot).some(({ hasExplicitHold }) => hasExplicitHold);
+  }
+
+  /** Returns a function that tells whether any of the work that now uses the shard has finished since. */
+  watchUse(slot: OwnedSlot): () => boolean {
+    const counts = this.#listHeld(slot).map((tenure) => [tenure, tenure.finishedCount] as const);
+    return () => counts.some(([tenure, count]) => tenure.finishedCount > count);
   }
 
   /**

@@ -26,8 +26,8 @@ export class ReleaseHookCalls implements HookProgress {
   readonly #states: HandOverBuffer = new HandOverBuffer();
   /** The shards that were in use at the start, until their call has resolved. */
   readonly #deferred: Set<ShardId> = new Set();
-  /** The shards that were still in use when their state was handed over. */
-  readonly #early: Map<ShardId, Slots[number]> = new Map();
+  /** The shards that were still in use when their state was handed over, each with a test for finished work. */
+  readonly #early: Map<ShardId, () => boolean> = new Map();
   readonly #errors: unknown[] = [];
 
   constructor(call: ReleaseCall, hooks: Hooks, ownerships: Ownerships) {
@@ -42,7 +42,10 @@ export class ReleaseHookCalls implements HookProgress {
       this.#ownerships.isInUse(slot) ? 'used' : 'unused',
     );
     if (used.length > 0) this.ended = this.#callWhenUnused(used);
-    if (!(await this.#callHook(unused))) throw this.#errors[0];
+    if (await this.#callHook(unused)) return;
+    // The release must not end before its last call, or `onAcquire` could overlap that call.
+    await this.ended;
+    throw this.#errors[0];
   }
 
   needs(slot: ShardId): boolean {
@@ -54,9 +57,10 @@ export class ReleaseHookCalls implements HookProgress {
     await this.ended;
     if (this.#errors.length > 0) throw this.#errors[0];
     // Work that is still running at the end of a release is aborted, but work that has finished may have been acknowledged.
-    const mayHaveChanged = (slot: Slots[number]): boolean =>
-      this.#call.signal.aborted || !this.#ownerships.isInUse(slot);
-    const outdated = new Set([...this.#early.values()].filter(mayHaveChanged).map(({ shard }) => shard));
+    const { aborted } = this.#call.signal;
+    const outdated = new Set(
+      [...this.#early].flatMap(([slot, hasFinished]) => (aborted || hasFinished() ? [slot] : [])),
+    );
     if (outdated.size > 0) this.#ownerships.warn(OUTDATED);
     return this.#states.states().filter(({ shard }) => !outdated.has(shard));
   }
@@ -86,7 +90,8 @@ export class ReleaseHookCalls implements HookProgress {
           const slot = (set.isNext ? layout.shardCount + shard : shard) as ShardId;
           this.#states.put(slot, shard, state);
           const owned = used.get(slot);
-          if (owned !== undefined && this.#ownerships.isInUse(owned)) this.#early.set(slot, owned);
+          if (owned !== undefined && this.#ownerships.isInUse(owned))
+            this.#early.set(slot, this.#ownerships.watchUse(owned));
           else this.#early.delete(slot);
         };
         await this.#hooks.onRelease(numbers, deadlineMs, { ...set, version, deadlineMs, signal, handOver });
