@@ -14,6 +14,7 @@ import {
   type ReportedResource,
   type ReportedWaiter,
   type Resource,
+  siblingPrefixOf,
 } from './view/lock-resources.ts';
 
 /** The maximum number of holders and waiters shown per resource. The Keys view lists all of them. */
@@ -60,6 +61,9 @@ async function describeResource(
   const oldestFirst = { limit: WAITERS_MAX, target: 'createRevision', order: 'ascend' } as const;
   const query = { ...prefixRange(toBytes(prefix)), ...oldestFirst, keysOnly: false, countOnly: false };
   const { kvs, count } = await readKeys(store, query);
+  const sibling = siblingPrefixOf(kind, prefix);
+  const others = sibling && (await readKeys(store, { ...query, ...prefixRange(toBytes(sibling)), limit: 1 }));
+  const blockedAfter = (others && others.kvs[0]?.createRevision) || Number.POSITIVE_INFINITY;
   const statuses = holdStatuses(
     kind,
     kvs.map(({ key }) => binaryText(key).slice(prefix.length)),
@@ -72,7 +76,7 @@ async function describeResource(
     key: toText(kv.key),
     keyBase64: Buffer.from(kv.key).toString('base64'),
     token: kv.createRevision,
-    standing: statuses[kvs.indexOf(kv)] ?? 'waits',
+    standing: kv.createRevision > blockedAfter ? 'waits' : (statuses[kvs.indexOf(kv)] ?? 'waits'),
     by: toText(kv.value.subarray(0, TEXT_MAX)),
     ...(await timeOf(kv.lease ?? NO_LEASE)),
   });

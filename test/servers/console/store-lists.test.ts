@@ -161,6 +161,11 @@ describe('the list of locks', () => {
     assert.deepEqual(await describeLocks(...keys.slice(2)), ['read-write-lock c: has,waits +0']);
   });
 
+  it('shows that a lock and a read-write lock with the same name wait for each other', async () => {
+    const keys = ['read-write-lock/c/read/1', 'lock/c/2', 'read-write-lock/c/read/3'].map((key) => held(`s/.${key}`));
+    assert.deepEqual(await describeLocks(...keys), ['lock c: waits +0', 'read-write-lock c: has,waits +0']);
+  });
+
   it('lets an etcd client wait for an older lock whose name continues its own', async () => {
     assert.deepEqual(await describeLocks(held('db/users/ff'), held('db/ff')), [
       'etcd db: waits +0',

@@ -38,6 +38,12 @@ export function parseResourceKey(key: string, lease: string): Resource | undefin
   return { kind: 'etcd', namespace: '', name: etcdName, prefix: `${etcdName}/` };
 }
 
+/** A lock and a read-write lock with the same name wait for each other. Returns the prefix of the other one. */
+export function siblingPrefixOf(kind: string, prefix: string): string | undefined {
+  const other = kind === 'lock' ? 'read-write-lock' : kind === 'read-write-lock' ? 'lock' : undefined;
+  return other && prefix.replace(/\/\.[a-z-]+(\/[^/]+\/)$/s, `/.${other}$1`);
+}
+
 /** Converts a lease ID to hexadecimal, as `etcdctl` shows it. Returns an empty string if there is no lease. */
 export function leaseText(lease: string): string {
   return lease === '0' ? '' : BigInt.asUintN(64, BigInt(lease)).toString(16);
