@@ -10,10 +10,10 @@ import type { NodeHandle } from '../node-handle.ts';
 
 /**
  * Domain suffixes that cannot be registered publicly (RFC 6761, 6762, 8375, 9476, and ICANN's `internal`), and those
- * used by Kubernetes.
+ * used by Kubernetes, Consul and local resolvers.
  */
 const PRIVATE_SUFFIXES =
-  /\.(?:localhost|local|internal|intranet|lan|home|corp|private|home\.arpa|test|invalid|alt|svc)$/;
+  /\.(?:localhost|local|internal|intranet|lan|home|corp|private|home\.arpa|test|invalid|alt|svc|consul|localdomain)$/;
 const SHOWN_LENGTH_MAX = 100;
 
 /**

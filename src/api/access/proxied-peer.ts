@@ -1,13 +1,12 @@
 /** Applies protected mode to the client behind a reverse proxy, which would otherwise get the proxy's own access. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
+import { UNKNOWN_CLIENT } from '../../io/transport/trusted-hosts.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { Peer } from '../../model/security/access.ts';
 import type { AccessControl } from './access-control.ts';
 
 const PROXY_HEADERS: readonly string[] = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
-/** Stands for a client whose address the proxy does not pass on in `X-Forwarded-For`. */
-const UNKNOWN_HOST = '0.0.0.0';
 
 /** Returns true if a proxy has forwarded the request, whose client could then be anywhere. */
 export function isProxied(headers: IncomingHttpHeaders): boolean {
@@ -25,7 +24,7 @@ export function behindProxy(
   const hosts = String(headers['x-forwarded-for'] ?? '').split(',');
   const clients = hosts.map((text) => {
     const host = text.trim().replace(/^::ffff:(?=\d+\.)/i, '');
-    return { ...peer, address: formatEndpoint({ host: isIP(host) === 0 ? UNKNOWN_HOST : host, port: 0 }) };
+    return { ...peer, address: formatEndpoint({ host: isIP(host) === 0 ? UNKNOWN_CLIENT : host, port: 0 }) };
   });
   return clients.findLast((client) => access.isRestricted(client)) ?? peer;
 }

@@ -118,9 +118,17 @@ export function hostOf(address: string): string {
   return address.startsWith('[') ? address.slice(1, colon - 1) : address.slice(0, colon);
 }
 
+/** Stands for a client whose address a proxy does not pass on. */
+export const UNKNOWN_CLIENT = '0.0.0.0';
+
 /** Explains to a caller why it is refused, and how to get access. */
 export function untrustedText(address: string): string {
   const host = hostOf(address);
+  if (host === UNKNOWN_CLIENT)
+    return (
+      "the proxy does not pass on its client's IP address, so protected mode lets the client only read the cluster's " +
+      'status: let the proxy set X-Forwarded-For, and start the nodes with --trusted-clients'
+    );
   const network = `${host.replace(/%.*/, '')}/${host.includes(':') ? 128 : 32}`;
   return (
     `${host} is neither this node's machine nor a member, so protected mode lets it only read the cluster's status: ` +
