@@ -3,8 +3,16 @@
  * Values are validated later.
  */
 import { Command, Option } from 'commander';
+import { unlessSecret } from '../../src/base/secret-text.ts';
+import { isBlank } from '../../src/config/missing-values.ts';
 import { nearestName } from '../../src/config/nearest-name.ts';
-import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from '../../src/config/option-table.ts';
+import {
+  isSecuritySetting,
+  OPTION_KEYS,
+  type OptionKey,
+  optionMeta,
+  optionName,
+} from '../../src/config/option-table.ts';
 import { parseSwitch } from '../../src/config/option-values.ts';
 import { etcdOption } from './etcd-options.ts';
 
@@ -131,6 +139,7 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   const longWords = withDoubleDashes(argv);
   const hasEtcdFileFlag = longWords.some((word) => /^--config-file(?:=|$)/.test(word));
   const words = (isSeed ? seedWords(longWords) : longWords)
+    .map(withoutMissingValue)
     .flatMap(normalizeSwitch)
     .map((word) => EASEGRESS_ALIASES.get(word) ?? word.replace(/^--config-file=/, '--config='));
   // To save startup time, register only the options that appear on the command line.
@@ -156,12 +165,17 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   const command = helpAll ? 'help-all' : help ? 'help' : (plain[0] ?? 'run');
   const isKnown = COMMANDS.includes(command);
   const unknown = unknownOptions.map(
-    (word) => `${word}: unknown option${hint(word, [...SPELLINGS.keys(), 'config', 'env-prefix'], '--')}`,
+    (word) => `${optionPart(word)}: unknown option${hint(word, [...SPELLINGS.keys(), 'config', 'env-prefix'], '--')}`,
   );
   // A word after an unknown option may be that option's value, so it is not reported.
-  if (unknownOptions.length === 0 && !isKnown) unknown.push(`${command}: unknown command${commandHint(command)}`);
-  else if (unknownOptions.length === 0 && plain.length > 1)
-    unknown.push(`${plain.slice(1).join(' ')}: unexpected argument`);
+  const strays = unknownOptions.length > 0 ? [] : isKnown ? plain.slice(1) : [command];
+  const switchBefore = SPELLINGS.get(longWords[longWords.lastIndexOf(strays[0] ?? '--') - 1]?.slice('--'.length) ?? '');
+  if (strays.length > 0 && switchBefore?.isSwitch === true && isSecuritySetting(switchBefore.key))
+    unknown.push(`--${switchBefore.name} is a switch, so it cannot be followed by a value`);
+  else if (strays.length > 0 && isKnown) unknown.push(`${strays.map(unlessSecret).join(' ')}: unexpected argument`);
+  else if (strays.length > 0) unknown.push(`${unlessSecret(command)}: unknown command${commandHint(command)}`);
+  if (envPrefix !== undefined && !/^\w+$/.test(envPrefix))
+    unknown.push('--env-prefix: the value is not a prefix of variables, such as ETCD');
   const seed = { liveView: liveView === true, showAllNodes: showAllNodes === true };
   if (command !== 'seed' && (seed.liveView || seed.showAllNodes))
     unknown.push('--live-view and --show-all-nodes can only be used with funknode seed');
@@ -174,11 +188,33 @@ function createOption({ key, name, gives, meaning, isSwitch }: Spelling, flags: 
   // Commander would treat `--no-shards` as the negation of `--shards`, but it is a separate option.
   option.negate = false;
   return option.argParser((value) => {
-    if (gives === undefined) flags.push({ key, flag: `--${name}`, value: meaning(value) });
+    if (gives === undefined) flags.push({ key, flag: `--${name}`, value: isBlank(value) ? value : meaning(value) });
     else if (parseSwitch(value) === true) flags.push({ key, flag: `--${name}`, value: gives });
     else if (parseSwitch(value) === undefined) flags.push({ key, flag: `--${name}`, value });
     return value;
   });
+}
+
+/** Returns an unknown option without its value, which may be a secret, and so may a word that starts with a dash. */
+function optionPart(word: string): string {
+  const name = word.replace(/[=:\s].*/s, '');
+  return /^--?[a-z-]+$/.test(name) ? name : unlessSecret(name);
+}
+
+/**
+ * Gives an empty value to an option that is followed by another one. In `--data-dir $UNSET --secure`, the shell drops
+ * the value, and `--secure` would become the directory of an unsecured node.
+ */
+function withoutMissingValue(word: string, at: number, words: readonly string[]): string {
+  const name = word === '-f' ? 'config' : word.replace(/^--/, '');
+  const takesValue = word.startsWith('-') && knownFlag(name)?.isSwitch === false;
+  const [, dashes, next = ''] = /^(--?)([a-z][a-z\d-]*)(?:=|$)/.exec(words[at + 1] ?? '') ?? [];
+  const isFollowedByOption = dashes === '--' || knownFlag(next) !== undefined || words[at + 1] === '-f';
+  return takesValue && isFollowedByOption ? `--${name}=` : word;
+}
+
+function knownFlag(name: string): { readonly isSwitch: boolean } | undefined {
+  return SPELLINGS.get(name) ?? etcdOption(name) ?? OWN_FLAGS.get(name);
 }
 
 /** Rewrites `-name` to `--name`, because Go programs such as etcd accept both. An option's value is left as it is. */
@@ -186,7 +222,7 @@ function withDoubleDashes(argv: readonly string[]): string[] {
   let isValue = false;
   return argv.map((word) => {
     const [, name = '', inline] = (isValue ? null : /^--?([a-z][a-z\d-]*)(=.*)?$/s.exec(word)) ?? [];
-    const option = SPELLINGS.get(name) ?? etcdOption(name) ?? OWN_FLAGS.get(name);
+    const option = knownFlag(name);
     isValue = word === '-f' || (option?.isSwitch === false && inline === undefined);
     return option === undefined ? word : `--${name}${inline ?? ''}`;
   });

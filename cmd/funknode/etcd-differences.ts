@@ -35,7 +35,7 @@ const DEFAULTS: readonly (readonly [key: OptionKey, name: string, inEtcd: string
 ];
 
 /** Returns whether etcd and funknode both have an option with this name. */
-export function isSharedName(name: string): boolean {
+function isSharedName(name: string): boolean {
   return SHARED_NAMES.has(name);
 }
 
@@ -55,10 +55,13 @@ export function isEtcdConfiguration(
   );
 }
 
-/** etcd treats an empty value as not set. That needs a warning if it disables TLS or selects another cluster. */
-export function emptyValueWarnings(name: string, place: string): string[] {
-  const isRisky = TLS_NAMES.includes(name) || name === 'initial-cluster-token';
-  return isRisky ? [`${place} is empty, so it is treated as not set, as in etcd`] : [];
+/**
+ * Returns true if an empty value means that the option is not set, as in etcd. It never does if that would disable TLS,
+ * or select another cluster or other data. etcd's sample file has an empty `data-dir`.
+ */
+export function mayBeEmptyAsInEtcd({ name = '', source, place }: Omit<Setting, 'value'>): boolean {
+  if (!isSharedName(name) || place.startsWith('FUNKNODE_')) return false;
+  return name === 'data-dir' ? source === 'file' : !TLS_NAMES.includes(name) && name !== 'initial-cluster-token';
 }
 
 /** With a file, etcd ignores all flags and variables. It also ignores keys that are in the wrong place. */

@@ -1,4 +1,6 @@
 /** Reads settings from a YAML file, each with its line and column. Values are validated later. */
+import { unlessSecret } from '../../src/base/secret-text.ts';
+import { isBlank } from '../../src/config/missing-values.ts';
 import { readUserFile } from '../../src/io/user-file.ts';
 import { NotJsonError, toJson } from './yaml-json.ts';
 import { parseYaml, type YamlMap, type YamlValue } from './yaml-tree.ts';
@@ -37,20 +39,23 @@ export function readSettingsFile(
   path: string,
   { isReload = false }: { readonly isReload?: boolean } = {},
 ): FileSettings {
+  if (isBlank(path)) return refused('--config or FUNKNODE_CONFIG: the value is empty: set it, or omit the setting');
   const text = readUserFile(path, { bytesMax: FILE_BYTES_MAX, isReload });
-  return typeof text === 'string' ? parseSettings(text, path) : refused(`${path}: ${text.problem}`);
+  return typeof text === 'string' ? parseSettings(text, path) : refused(`${unlessSecret(path)}: ${text.problem}`);
 }
 
 export function parseSettings(text: string, path: string): FileSettings {
   const comment = findJsonComment(text);
   if (comment !== undefined) return refused(`${path}:${comment}: JSON does not allow comments; remove this one`);
   const [document, second] = parseYaml(text, path);
-  if (document === undefined) return { settings: [], problems: [], warnings: [] };
+  const empty = `${path}: the file contains no settings: add some, or start the node without this file`;
+  if (document === undefined) return refused(empty);
   if ('problems' in document) return refused(...document.problems);
   if (second !== undefined) return refused(`${path}: expected one YAML document; remove the "---" between settings`);
   const { root, warnings } = document;
   if (root.kind !== 'map') return refused(`${root.place}: expected settings in lines of the form "name: value"`);
   const entries = settingsIn(root);
+  if (entries.length === 0) return refused(empty);
   if (entries.length > SETTINGS_MAX) return refused(`${path}: expected at most ${SETTINGS_MAX} settings`);
   try {
     return { settings: entries.map(toSetting), problems: [], warnings };
@@ -86,7 +91,7 @@ function settingsIn({ entries }: YamlMap): readonly Entry[] {
         if (flagName === undefined) return [[key, held, name]];
         const flag = flagName(key);
         // etcd's sample file lists the unused keys without values.
-        return flag === undefined || toText(held) === '' ? [] : [[flag, held, name]];
+        return flag === undefined || ['', '[]'].includes(toText(held)) ? [] : [[flag, held, name]];
       });
     });
 }

@@ -2,11 +2,17 @@
  * Merges the settings from flags, the environment and the file in order of precedence, and records where each was set.
  */
 import { resolve } from 'node:path';
+import { isPlaceholder } from '../../src/base/placeholders.ts';
+import { unlessSecret } from '../../src/base/secret-text.ts';
+import { hasSecurityWord } from '../../src/config/security-sources.ts';
+import { isServiceLink, wordsAfterPrefix } from '../../src/io/variable-names.ts';
 import { ConfigError, type NodeConfig, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { thisHost } from '../../src/config/host-interface.ts';
+import { isBlank } from '../../src/config/missing-values.ts';
 import { isMisspelling, nearestName } from '../../src/config/nearest-name.ts';
 import {
   environmentName,
+  isSecuritySetting,
   OPTION_KEYS,
   type OptionKey,
   optionMeta,
@@ -18,10 +24,9 @@ import { type GivenFlag, SPELLINGS } from './arguments.ts';
 import { parseSwitch } from '../../src/config/option-values.ts';
 import { type FileSetting, readSettingsFile } from './settings-file.ts';
 import {
-  emptyValueWarnings,
   fileDifferences,
   isEtcdConfiguration,
-  isSharedName,
+  mayBeEmptyAsInEtcd,
   meaningDifferences,
   repeatedFlagDifferences,
 } from './etcd-differences.ts';
@@ -52,23 +57,18 @@ export interface Sources {
 }
 
 const PREFIX = 'FUNKNODE_';
-const SECRET_VARIABLES: readonly string[] = ['FUNKNODE_SECRET', 'FUNKNODE_SECRET_FILE'];
 /**
- * Variables that have the prefix but are not settings: the path of the settings file, and variables that the tests use.
+ * Variables that have the prefix but are not settings: the path of the settings file, the version that a container image
+ * installs, and variables that the tests use.
  */
-const OTHER_VARIABLES = [
-  'FUNKNODE_CONFIG',
-  'FUNKNODE_CONFIG_FILE',
-  'FUNKNODE_FUZZ_SECONDS',
-  'FUNKNODE_PEERS',
-  'FUNKNODE_TESTS',
-];
+const OTHER_VARIABLES: readonly string[] = `CONFIG CONFIG_FILE VERSION DEPLOY_CACHE FUZZ_ONLY FUZZ_SECONDS PACKAGE PEERS
+  RELEASES TARBALL TESTS WRITE_FORMAT`.split(/\s+/);
 
 /** Returns the path of the settings file if an environment variable specifies one. */
 export function configFileFromEnvironment(environment: Environment, prefix?: string): string | undefined {
   const names = [PREFIX, ...(prefix === undefined ? [] : [`${prefix}_`])];
   const values = names.flatMap((one) => [environment[`${one}CONFIG`], environment[`${one}CONFIG_FILE`]]);
-  return values.find((value) => value !== undefined && value !== '');
+  return values.find((value) => value !== undefined);
 }
 
 export function gatherSettings(sources: Sources): Settings {
@@ -83,30 +83,34 @@ export function gatherSettings(sources: Sources): Settings {
   const isForEtcd = isEtcdConfiguration(flags, file?.settings ?? [], hasEtcdSource);
   const inFile = fromFile(file?.settings ?? [], isForEtcd, findings);
   const layers = [inFile, fromEnvironment(sources, findings), fromFlags(flags, findings)];
-  if (isForEtcd) for (const layer of layers) dropEmptyValues(layer, warnings);
+  if (isForEtcd) for (const layer of layers) dropEmptyValues(layer);
   const given = new Map(layers.flatMap((layer) => [...layer]));
   // The settings of a file that cannot be read are unknown.
   if (isForEtcd && (file?.problems.length ?? 0) === 0) {
     if (file !== undefined) warnings.push(...fileDifferences(file.settings, inFile, given));
     warnings.push(...repeatedFlagDifferences(flags), ...meaningDifferences(given));
   }
+  // Translating etcd's values would turn an empty one, which is an error, into an empty list or a default.
+  const empty = [...given].filter(([, setting]) => isEmpty(setting));
   applyEtcdSettings(given, findings);
+  for (const [key, setting] of empty) given.set(key, setting);
   warnOfUnreadVariables(sources, warnings);
   for (const [key, { place }] of given) {
     const { idle } = optionMeta(key);
     if (idle !== undefined) warnings.push(`${place}: this option has no effect, because ${idle}`);
   }
   const home = given.get('homeDir')?.value;
-  if (typeof home === 'string' && home !== '') resolveAgainstHome(home, given);
+  if (typeof home === 'string' && !isBlank(home)) resolveAgainstHome(home, given);
   return { given, problems, warnings };
 }
 
-function dropEmptyValues(layer: Map<OptionKey, Setting>, warnings: string[]): void {
-  for (const [key, { name = '', value, place }] of layer) {
-    if (value !== '' || !isSharedName(name)) continue;
-    layer.delete(key);
-    warnings.push(...emptyValueWarnings(name, place));
-  }
+function isEmpty({ value }: Setting): boolean {
+  return [value].flat().some(isBlank);
+}
+
+function dropEmptyValues(layer: Map<OptionKey, Setting>): void {
+  for (const [key, setting] of layer)
+    if (String(setting.value) === '' && mayBeEmptyAsInEtcd(setting)) layer.delete(key);
 }
 
 /** etcd's variables are read only on request, because they may be meant for an etcd on the same machine. */
@@ -128,7 +132,7 @@ function resolveAgainstHome(home: string, given: Map<OptionKey, Setting>): void 
   for (const key of ['dataDir', 'walDir', 'logDir', 'snapshot'] as const) {
     const setting = given.get(key);
     const path = setting?.value;
-    if (setting === undefined || typeof path !== 'string' || path === '') continue;
+    if (setting === undefined || typeof path !== 'string' || isBlank(path) || isPlaceholder(path)) continue;
     given.set(key, { ...setting, value: resolve(home, path) });
   }
 }
@@ -186,14 +190,18 @@ function fromEnvironment(
   const prefixes = environmentPrefix === undefined ? [PREFIX] : [PREFIX, `${environmentPrefix}_`];
   const names = new Map([...SPELLINGS.values()].map((spelling) => [environmentName(spelling.name), spelling]));
   for (const [variable, value] of Object.entries(environment)) {
-    // Ignore empty variables, because scripts and Compose files pass unset variables as empty strings. An empty
-    // secret is an error instead, because the node would run unsecured.
+    if (value === undefined || isServiceLink(variable, value)) continue;
     const prefix = prefixes.find((one) => variable.startsWith(one));
-    if (prefix === undefined || value === undefined) continue;
-    if (value === '' && !SECRET_VARIABLES.includes(variable)) continue;
+    if (prefix === undefined) {
+      const words = wordsAfterPrefix(variable);
+      const meant = environmentName(words.join('-'));
+      if (names.has(meant) || hasSecurityWord(words) || words[0] === 'config')
+        problems.push(`${variable}: unknown setting; the variables start with ${PREFIX}`);
+      continue;
+    }
     const name = variable.slice(prefix.length);
-    if (OTHER_VARIABLES.includes(PREFIX + name)) continue;
-    // Event handlers would inherit a variable with another prefix.
+    if (OTHER_VARIABLES.includes(name)) continue;
+    // Clients on the same machine would not find a variable with another prefix.
     if (name === 'SECRET' && prefix !== PREFIX)
       problems.push(`${variable}: the secret is read only from ${PREFIX}SECRET`);
     if (etcdOption(flagName(name)) !== undefined) {
@@ -204,10 +212,13 @@ function fromEnvironment(
     if (spelling === undefined) {
       const known = [...names.keys()].map((one) => one.slice(PREFIX.length));
       const nearest = nearestName(name, known);
-      // Other variables may not be meant as settings. Kubernetes, for example, sets some for a service named funknode.
-      (nearest !== undefined && isMisspelling(name, nearest) ? problems : warnings).push(
-        `${variable}: unknown setting${nearest === undefined ? '' : `; did you mean ${prefix}${nearest}?`}`,
-      );
+      // Another program's prefix also has variables that are not settings, such as ETCD_UNSUPPORTED_ARCH.
+      const isMeant =
+        prefix === PREFIX ||
+        (nearest !== undefined && isMisspelling(name, nearest)) ||
+        hasSecurityWord(flagName(name).split('-'));
+      const advice = nearest === undefined ? '; correct its name, or unset it' : `; did you mean ${prefix}${nearest}?`;
+      (isMeant ? problems : warnings).push(`${variable}: unknown setting${advice}`);
       continue;
     }
     addSetting(found, problems, spelling.name, { value, source: 'environment', place: variable });
@@ -218,7 +229,7 @@ function fromEnvironment(
 function fromFile(
   settings: readonly FileSetting[],
   isForEtcd: boolean,
-  { problems, warnings, etcdOnly }: Findings,
+  { problems, etcdOnly }: Findings,
 ): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
   for (const { name, value, lacks, place } of settings) {
@@ -228,40 +239,24 @@ function fromFile(
     }
     const spelling = SPELLINGS.get(name);
     if (spelling !== undefined) {
-      if (lacks === 'all' && isForEtcd && isSharedName(name))
-        warnings.push(...emptyValueWarnings(name, `${place}: ${name}`));
-      else if (lacks === 'all' && requiresExplicitValue(spelling.key))
-        problems.push(`${place}: ${name} has no value: set one, or use null for the default`);
-      else if (lacks === 'all' && optionMeta(spelling.key).mayBeEmpty !== true)
-        warnings.push(`${place}: ${name} has no value: using the default`);
-      else if (lacks === 'part')
-        (requiresExplicitValue(spelling.key) ? problems : warnings).push(
-          `${place}: ${name} has a key or an item without a value`,
-        );
-      if (value === undefined) continue;
-      addSetting(found, problems, name, { value, source: 'file', place: `${place}: ${name}` });
+      const setting = { value, source: 'file', place: `${place}: ${name}` } as const;
+      // The files that etcd and Easegress ship or print list the unused options without values.
+      const mayBeEmpty =
+        optionMeta(spelling.key).mayBeEmpty === true || (isForEtcd && mayBeEmptyAsInEtcd({ ...setting, name }));
+      if (mayBeEmpty && (lacks === 'all' || value === '')) continue;
+      // A template prints null for a missing value too.
+      if (value === undefined && isSecuritySetting(spelling.key))
+        problems.push(`${setting.place} has no value: set one, or omit the setting`);
+      else if (lacks === 'all') problems.push(`${setting.place} has no value: set one, or use null for the default`);
+      else if (lacks === 'part') problems.push(`${setting.place} has a key or an item without a value`);
+      else if (value !== undefined) addSetting(found, problems, name, setting);
       continue;
     }
     const nearest = nearestName(name, SPELLINGS.keys());
-    problems.push(`${place}: ${name}: unknown setting${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
+    const shown = nearest === undefined ? unlessSecret(name) : name;
+    problems.push(`${place}: ${shown}: unknown setting${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
   }
   return found;
-}
-
-/** With their defaults, a node would use another cluster, other data or another network, or could serve alone. */
-const CLUSTER_DEFINING_KEYS: readonly OptionKey[] = [
-  'clusterName',
-  'dataDir',
-  'interface',
-  'etcdEndpoints',
-  'etcdPrefix',
-  'minVoters',
-  'bootstrapExpect',
-];
-
-/** Returns true for options that must not fall back to their default because a template has left them empty. */
-function requiresExplicitValue(key: OptionKey): boolean {
-  return CLUSTER_DEFINING_KEYS.includes(key) || optionMeta(key).group === 'Security';
 }
 
 /**
@@ -279,7 +274,7 @@ function addSetting(found: Map<OptionKey, Setting>, problems: string[], name: st
   if (before?.name === 'debug' && name === 'log-level') return;
   if (before !== undefined && !(before.name === 'log-level' && name === 'debug'))
     problems.push(`${setting.place}: ${before.place} sets the same option; use only one of them`);
-  const value = typeof setting.value === 'string' ? meaning(setting.value) : setting.value;
+  const value = typeof setting.value === 'string' && !isBlank(setting.value) ? meaning(setting.value) : setting.value;
   found.set(key, { ...setting, name, value: isOn === true ? gives : value });
 }
 

@@ -4,6 +4,7 @@
  * (`api/checked-methods.ts`), and a function calls {@link checkCall}.
  */
 import { FunkError } from './errors.ts';
+import { mayContainSecret } from './secret-text.ts';
 import { TIMER_MS_MAX } from './timer-limit.ts';
 
 /**
@@ -169,10 +170,13 @@ function invalidArgument(name: string, what: string, value: unknown): InvalidArg
 }
 
 const SHOWN_MAX = 40;
+/** A word that starts in the part that is shown is long enough here to be recognized as a secret. */
+const EXAMINED_MAX = 100;
 
 export function describeValue(value: unknown): string {
   switch (typeof value) {
     case 'string':
+      if (mayContainSecret(value.slice(0, EXAMINED_MAX))) return 'text';
       return JSON.stringify(value.length > SHOWN_MAX ? `${value.slice(0, SHOWN_MAX)}…` : value);
     case 'number':
     case 'bigint':

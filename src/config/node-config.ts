@@ -1,5 +1,7 @@
 /** Validates a node's options and resolves them into its full configuration (`NodeConfig`). */
+import { existsSync } from 'node:fs';
 import { checkCall, fields } from '../base/arguments.ts';
+import { mayContainSecret, unlessSecret } from '../base/secret-text.ts';
 import { DEFAULT_TIMING } from '../model/cluster/timing-steps.ts';
 import { validateShardingConfig, warnShardingConfig } from '../core/sharding/config.ts';
 import type { AgentTiming } from '../model/gossip/agent-event.ts';
@@ -11,8 +13,17 @@ import { firstInterface } from './address-wait.ts';
 import { advertisedHost, advertisedInterface } from './advertised-address.ts';
 import { ConfigError } from './config-error.ts';
 import { type Host, type HostInterface, thisHost } from './host-interface.ts';
+import { missingValueProblem } from './missing-values.ts';
 import { nearestName } from './nearest-name.ts';
-import { type NodeOptions, OPTION_KEYS, type OptionKey, type OptionValues, readOption } from './option-table.ts';
+import {
+  isSecuritySetting,
+  type NodeOptions,
+  OPTION_KEYS,
+  type OptionKey,
+  optionMeta,
+  type OptionValues,
+  readOption,
+} from './option-table.ts';
 import { findSecrets, unreadSecurityVariables } from './security-sources.ts';
 import { kindOf, openEndpoints, serviceProblems } from './service-node.ts';
 import { compactionProblems, requestSizeWarning } from './options/client.ts';
@@ -161,9 +172,14 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
     }
     if (known.has(name)) continue;
     const nearest = nearestName(name, [...known]);
-    problems.push(`${name}: there is no such option${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
+    problems.push(
+      `${nearest === undefined ? unlessSecret(name) : name}: there is no such option${nearest === undefined ? '' : `; did you mean ${nearest}?`}`,
+    );
   }
-  const written = readAll({ ...options }, placeOf, problems);
+  // A node that has joined needs its token no longer, so it may be missing on later starts.
+  const { token, ...others } = given;
+  const written = readAll(token === undefined ? others : { ...given }, placeOf, problems);
+  const noToken = 'token' in given && token === undefined ? [`token: ${missingValueProblem('token', token)}`] : [];
   const read = applyCreationOptions(withoutOwnName(written, host), options);
   const clientHost = written.clientEndpoint?.host ?? '';
   const isClientPortOpen = clientHost !== '' && !isLoopback(clientHost);
@@ -178,7 +194,9 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   };
   const chosen = firstInterface(values.interface, host, values.cidrsAllowed);
   if (typeof chosen === 'string') {
-    problems.push(`${placeOf('interface')}: "${values.interface}" is not an address or an interface; ${chosen}`);
+    problems.push(
+      `${placeOf('interface')}: "${unlessSecret(values.interface ?? '')}" is not an address or an interface; ${chosen}`,
+    );
   }
   const on: HostInterface =
     typeof chosen === 'string' ? { name: undefined, address: '127.0.0.1', chosenBy: 'loopback' } : chosen;
@@ -188,7 +206,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
     ...complete(values, on, { host, kind: kindOf(values, options), isClientPortOpen }),
     ...(httpsUrl !== undefined && { httpsUrl }),
     isTimingAdaptive,
-    problemsIfUnsecured: unreadSecurityVariables(environment),
+    problemsIfUnsecured: [...noToken, ...unreadSecurityVariables(environment, given)],
     ...(isTimingAdaptive && { leaseMs: DEFAULT_TIMING.leaseMs }),
   };
   problems.push(...crossOptionProblems(config, values, placeOf, nameOf));
@@ -224,13 +242,23 @@ function readAll(
   problems: string[],
 ): OptionValues {
   const entries = OPTION_KEYS.map((key) => {
-    const read = readOption(key, given[key] ?? undefined);
+    const read = Object.hasOwn(given, key) ? readGivenOption(key, given[key]) : readOption(key, undefined);
     if ('value' in read) return [key, read.value];
     problems.push(`${placeOf(key)}: ${read.problem}`);
     const fallback = readOption(key, undefined);
     return [key, 'value' in fallback ? fallback.value : undefined];
   });
   return Object.fromEntries(entries) as unknown as OptionValues;
+}
+
+function readGivenOption(key: OptionKey, value: unknown): ReturnType<typeof readOption> {
+  const missing = missingValueProblem(key, value);
+  if (missing !== undefined) return { problem: missing };
+  // The errors for a file that cannot be opened quote its path.
+  const isFile = isSecuritySetting(key) && optionMeta(key).valueName === 'file';
+  if (isFile && typeof value === 'string' && mayContainSecret(value) && !existsSync(value))
+    return { problem: 'the given value is not the path of a file: if it is a secret or a key, save it in a file' };
+  return readOption(key, value ?? undefined);
 }
 
 function complete(

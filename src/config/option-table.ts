@@ -5,6 +5,7 @@
  * Each group's file declares the public type of its options (`…Options`), their parsed values (`…Values`) and their
  * table rows. To add an option, change only that file. Its value then appears in `NodeConfig` automatically.
  */
+import { mayContainSecret } from '../base/secret-text.ts';
 import type { Option, OptionMeta, OptionTable } from './option.ts';
 import { Refusal } from './schema.ts';
 import { ACCESS_OPTIONS, type AccessOptions, type AccessValues } from './options/access.ts';
@@ -103,6 +104,13 @@ export function optionMeta(key: OptionKey): OptionMeta {
   return TABLE[key].meta;
 }
 
+export const SECRET_KEYS: readonly OptionKey[] = OPTION_KEYS.filter((key) => optionMeta(key).isSecret === true);
+
+export function isSecuritySetting(key: OptionKey): boolean {
+  const { group, isSecret = false, isProtective = false } = optionMeta(key);
+  return group === 'Security' || isSecret || isProtective;
+}
+
 /** Returns the name of an option's flag and YAML key, such as `cluster-name` for `clusterName`. */
 export function optionName(key: OptionKey): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
@@ -136,7 +144,10 @@ export function readOption<Key extends OptionKey>(
   if (!(result instanceof Refusal)) return { value: result };
   const given = Array.isArray(value) && value.every((item) => typeof item === 'string') ? value.join(',') : value;
   const text = typeof given === 'string' ? `"${given.replace(INVISIBLE_CHARACTERS, escaped)}"` : JSON.stringify(given);
-  const shown = meta.isSecret === true ? 'the given value' : text;
-  const hintSuffix = result.hint === '' ? '' : ` (${result.hint})`;
-  return { problem: `${shown} is not ${meta.expected}${hintSuffix}` };
+  // A switch such as `secure` is easily given the password that was meant for the option beside it.
+  const isMisplaced = (isSecuritySetting(key) && meta.valueName === undefined) || mayContainSecret(text ?? '');
+  const shown = meta.isSecret === true || isMisplaced ? 'the given value' : text;
+  // Other options' hints can quote a part of the value.
+  const hasHint = result.hint !== '' && (meta.isSecret === true || !isMisplaced);
+  return { problem: `${shown} is not ${meta.expected}${hasHint ? ` (${result.hint})` : ''}` };
 }

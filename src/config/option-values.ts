@@ -1,7 +1,6 @@
 /** The schemas for each type of option value. Flags, the environment, YAML and the library all use the same schemas. */
 import { type HandlerSpec, parseHandlerSpec } from '../model/gossip/handler-spec.ts';
 import { decodeBase64 } from '../base/base64.ts';
-import { expandedVariables } from '../io/platform/shell.ts';
 import { type Endpoint, endpointFault, parseEndpoint } from '../model/endpoint.ts';
 import { parseDuration } from '../model/text/durations.ts';
 import { type IpNetwork, parseNetwork } from '../wire/memberlist/network.ts';
@@ -269,18 +268,10 @@ export function handlerSpecs(): Schema<readonly HandlerSpec[]> {
     for (const text of items.flatMap((item) => (isRecord(item) ? pairsIn(item) : [plainText(item)]))) {
       const spec = parseHandlerSpec(text);
       if (typeof spec === 'string') return new Refusal(spec);
-      const problem = injectionProblem(spec.script);
-      if (problem !== undefined) return new Refusal(problem);
       specs.push(spec);
     }
     return specs;
   });
-}
-
-/** `cmd.exe` expands variables before it parses a command, so whoever sends an event could append a command. */
-function injectionProblem(script: string): string | undefined {
-  const name = expandedVariables(script).find((one) => one === 'SERF_USER_EVENT' || one === 'SERF_QUERY_NAME');
-  return name && `%${name}% would let the sender inject a command: read the variable inside the handler program`;
 }
 
 export function isSrvName(text: string): boolean {

@@ -44,8 +44,10 @@ export interface OptionMeta {
   readonly isRepeatable?: boolean;
   /** If true, `--help-all` lists the option at the end of its group. */
   readonly isAdvanced?: boolean;
-  /** If true, `funknode config` and error messages never print the value. */
+  /** If true, the value is never printed, shown in `node.config` or passed to a child process. */
   readonly isSecret?: boolean;
+  /** Marks an option outside the Security group that protects the node. It never falls back to its default. */
+  readonly isProtective?: boolean;
   /** If true, an empty value in a settings file is treated as not set. */
   readonly mayBeEmpty?: boolean;
   /** The reason why the option has no effect, if it is accepted only for compatibility. */

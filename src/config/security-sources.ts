@@ -1,14 +1,29 @@
 /** Completes a node's security settings from the secret's file and, for an embedded node, from the environment. */
-import { environmentSecrets, readSecretFile, type Secrets } from '../io/cluster-secret.ts';
-import { environmentName, type OptionKey, optionName, type OptionValues } from './option-table.ts';
+import { environmentSecrets, misnamedSecretProblem, readSecretFile, type Secrets } from '../io/cluster-secret.ts';
+import { isServiceLink, resembles, wordsAfterPrefix } from '../io/variable-names.ts';
+import {
+  environmentName,
+  isSecuritySetting,
+  OPTION_KEYS,
+  type OptionKey,
+  optionMeta,
+  optionName,
+  type OptionValues,
+} from './option-table.ts';
 import { parseSwitch } from './option-values.ts';
 
-/** The options that secure the `funknode` program through variables that an embedded node does not read. */
-const UNREAD_OPTIONS = [
-  ['secure', 'secure: true'],
-  ['token', 'token: process.env.FUNKNODE_TOKEN'],
-  ['caFile', 'caFile, certFile and keyFile'],
-] as const;
+/** The words that mark a security setting. Only the long ones are recognized despite typos. */
+const SHORT_WORDS: readonly string[] = ['ca', 'cacert', 'cert', 'key', 'keys', 'tls', 'ssl', 'auth', 'psk'];
+const LONG_WORDS: readonly string[] = [
+  ...['secret', 'secure', 'token', 'encrypt', 'encryption', 'keyring', 'password', 'certificate'],
+  ...['cafile', 'certfile', 'keyfile', 'secretfile', 'keyringfile', 'allowed', 'label'],
+];
+/** The options by the names of their variables, including aliases. */
+const KEYS_BY_VARIABLE: ReadonlyMap<string, OptionKey> = new Map(
+  OPTION_KEYS.flatMap((key) =>
+    [{ name: optionName(key) }, ...(optionMeta(key).aliases ?? [])].map(({ name }) => [environmentName(name), key]),
+  ),
+);
 
 /** Returns the node's secrets, a problem, or undefined. Options take precedence over the environment. */
 export function findSecrets(
@@ -23,12 +38,30 @@ export function findSecrets(
   return typeof secrets === 'string' ? `${placeOf('secretFile')}: ${secrets}` : secrets;
 }
 
-/** Returns a reason not to run unsecured for each variable that would have secured the `funknode` program. */
-export function unreadSecurityVariables(environment: NodeJS.ProcessEnv): string[] {
-  return UNREAD_OPTIONS.flatMap(([key, options]) => {
-    const variable = environmentName(optionName(key));
-    const value = environment[variable] ?? '';
-    if (value === '' || parseSwitch(value) === false) return [];
-    return `${variable} is set, but this node would not be secured, because an embedded node does not read that variable: set FUNKNODE_SECRET instead, or pass { ${options} } to new FunkNode()`;
+/** Returns true if a name that no setting has is probably meant for a security setting. */
+export function hasSecurityWord(words: readonly string[]): boolean {
+  return words.some((word) => SHORT_WORDS.includes(word) || resembles(word, LONG_WORDS));
+}
+
+/**
+ * Returns a reason not to run unsecured for each variable that is meant to protect the node, but has no effect on an
+ * embedded one. The application may have read the variable itself, and passed it in `options`.
+ */
+export function unreadSecurityVariables(
+  environment: NodeJS.ProcessEnv,
+  options: Readonly<Record<string, unknown>>,
+): string[] {
+  const passed = new Set(Object.values(options));
+  return Object.entries(environment).flatMap(([variable, value]) => {
+    if (value === undefined || passed.has(value) || isServiceLink(variable, value)) return [];
+    const key = KEYS_BY_VARIABLE.get(variable);
+    const words = wordsAfterPrefix(variable);
+    if (!hasSecurityWord(words)) return [];
+    if (key !== undefined && (!isSecuritySetting(key) || key in options || parseSwitch(value) === false)) return [];
+    const advice = `set FUNKNODE_SECRET instead, pass ${key ? `{ ${key} }` : 'its value'} to new FunkNode(), or unset it`;
+    return (
+      misnamedSecretProblem({ [variable]: value }) ??
+      `${variable} is set, but this node would not be secured, because an embedded node does not read that variable: ${advice}`
+    );
   });
 }

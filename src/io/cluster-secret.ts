@@ -1,10 +1,11 @@
 /** Reads and checks the secret that a cluster's nodes and clients share. No message contains any part of it. */
+import { isPath, notTheSecretItself, SECRET_LENGTH_MIN } from '../base/secret-text.ts';
 import { readUserFile, SECRET_BYTES_MAX } from './user-file.ts';
+import { isServiceLink, resembles, wordsAfterPrefix } from './variable-names.ts';
 
-export const SECRET_VARIABLE = 'FUNKNODE_SECRET';
-export const SECRET_FILE_VARIABLE = 'FUNKNODE_SECRET_FILE';
+const SECRET_VARIABLE = 'FUNKNODE_SECRET';
+const SECRET_FILE_VARIABLE = 'FUNKNODE_SECRET_FILE';
 export const SECRET_FORM = 'a secret such as "openssl rand -base64 32" prints';
-const LENGTH_MIN = 32;
 /** Some programs remove quotes from a variable's value and others keep them, which would give different secrets. */
 const CHARACTERS = /^[!#-&(-~]*$/;
 
@@ -14,28 +15,16 @@ export type Secrets = readonly [string] | readonly [string, string];
 /** Returns the secrets in `text`, or the reason why it is not {@link SECRET_FORM}. */
 export function parseSecrets(text: string): Secrets | string {
   const parts = text.split(',').map((part) => part.trim());
+  const standIn = [text.trim(), ...parts].map(notTheSecretItself).find((reason) => reason !== undefined);
+  if (standIn !== undefined) return standIn;
   if (parts.some(isPath)) return `it is a path, which belongs in ${SECRET_FILE_VARIABLE} or the secret-file option`;
   if (text.trim() === '') return 'it is empty';
   if (parts.length > 2) return 'it has more than one comma';
   if (!parts.every((part) => CHARACTERS.test(part)))
     return 'it contains a space, a line break, a quote or a character outside ASCII';
-  if (parts.some(({ length }) => length < LENGTH_MIN)) return `it is shorter than ${LENGTH_MIN} characters`;
-  // An application may log its node's configuration.
-  const hidden = { value: () => '(hidden)' };
-  const concealed = Object.defineProperties(parts, {
-    toJSON: hidden,
-    [Symbol.for('nodejs.util.inspect.custom')]: hidden,
-  });
-  return concealed as unknown as Secrets;
-}
-
-/**
- * A path is easy to guess, whether or not it exists. The file system is not consulted, because a network mount or an audit
- * log would see the secret. Base64 has slashes too, but also many capital letters.
- */
-function isPath(text: string): boolean {
-  const isBase64 = /^[A-Za-z0-9/]+$/.test(text) && text.split(/[A-Z]/).length > 4;
-  return /^[\w.~:/\\-]+$/.test(text) && /[/\\]/.test(text) && !isBase64;
+  if (parts.every(({ length }) => length >= SECRET_LENGTH_MIN)) return parts as unknown as Secrets;
+  const subject = parts.length === 1 ? 'it' : 'a comma separates two secrets, and one';
+  return `${subject} is shorter than ${SECRET_LENGTH_MIN} characters`;
 }
 
 /** Returns the secrets in a file, or a problem. It omits the path, which may be a secret that was passed by mistake. */
@@ -59,4 +48,17 @@ export function environmentSecrets(environment: NodeJS.ProcessEnv): Secrets | st
   return path === undefined
     ? `${SECRET_VARIABLE}: the given value is not ${SECRET_FORM} (${secrets})`
     : `${SECRET_FILE_VARIABLE}: ${secrets}`;
+}
+
+/** Returns a problem if a variable such as `FUNKNODE_SECERT` or `FUNKNODE_CLUSTER_SECRET` is meant to hold the secret. */
+export function misnamedSecretProblem(environment: NodeJS.ProcessEnv): string | undefined {
+  const isSecretWord = (word: string): boolean =>
+    word.includes('secret') || (word !== 'secure' && resembles(word, ['secret']));
+  const variable = Object.keys(environment).find(
+    (name) => wordsAfterPrefix(name).some(isSecretWord) && !isServiceLink(name, environment[name] ?? ''),
+  );
+  return (
+    variable &&
+    `${variable} is set, but the secret is read only from ${SECRET_VARIABLE} or ${SECRET_FILE_VARIABLE}: rename the variable, or unset it`
+  );
 }

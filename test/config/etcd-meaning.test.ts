@@ -29,9 +29,13 @@ function errorsOf(sources: TestSources): readonly string[] {
   return errors;
 }
 
+/** Unlike in etcd, these are errors if they are empty. */
+const NEED_VALUE = /^(?:(?:peer-)?(?:cert-file|key-file|trusted-ca-file)|peer-cert-allowed-.*|initial-cluster-token)$/;
+const isAllowed = ([name, value]: readonly [string, string]): boolean => value !== '' || !NEED_VALUE.test(name);
+
 describe('every option of etcd 3.4 to 3.6 loads', () => {
   it('as a flag with one or two dashes', () => {
-    const errors = ETCD_FLAGS.flatMap(([name, value]) =>
+    const errors = ETCD_FLAGS.filter(isAllowed).flatMap(([name, value]) =>
       ['-', '--'].flatMap((dashes) => {
         const option = value === 'false' ? [`${dashes}${name}=F`] : [`${dashes}${name}`, value];
         return errorsOf({ argv: ['--name=a', '--snapshot-count=1', ...option] });
@@ -41,7 +45,7 @@ describe('every option of etcd 3.4 to 3.6 loads', () => {
   });
 
   it('as a variable', () => {
-    const errors = ETCD_FLAGS.flatMap(([name, value]) => {
+    const errors = ETCD_FLAGS.filter(isAllowed).flatMap(([name, value]) => {
       const environment = { ETCD_NAME: 'a', [`ETCD_${name.toUpperCase().replaceAll('-', '_')}`]: value };
       return errorsOf({ argv: ETCD_VARIABLES, environment });
     });
@@ -50,14 +54,16 @@ describe('every option of etcd 3.4 to 3.6 loads', () => {
 
   it('as a key in the file, with or without a value', () => {
     const errors = ETCD_KEYS.flatMap(([name, value]) =>
-      [value, ''].flatMap((text) => {
-        const file = { name: 'a', 'snapshot-count': '1', [name]: text };
-        return errorsOf({
-          yaml: Object.entries(file)
-            .map((entry) => entry.join(': '))
-            .join('\n'),
-        });
-      }),
+      [value, '']
+        .filter((text) => isAllowed([name, text]))
+        .flatMap((text) => {
+          const file = { name: 'a', 'snapshot-count': '1', [name]: text };
+          return errorsOf({
+            yaml: Object.entries(file)
+              .map((entry) => entry.join(': '))
+              .join('\n'),
+          });
+        }),
     );
     assert.deepEqual(errors, []);
   });
@@ -114,7 +120,7 @@ describe('values', () => {
     ['--debug=0', 'logLevel', 'info'],
     ['debug: yes\nlog-level: info', 'logLevel', 'debug'],
     ['log-level: info\ndebug: true', 'logLevel', 'debug'],
-    ['-data-dir -name', 'dataDir', '-name'],
+    ['-data-dir -db', 'dataDir', '-db'],
   ];
   for (const [given, key, value, warning = /^$/] of CASES)
     it(JSON.stringify(given), () => {
@@ -128,9 +134,9 @@ describe('values', () => {
       assert.equal(problemsOf(flags(line)).length, 1, line);
   });
 
-  it("that are empty disable TLS only in etcd's configuration, and with a warning", () => {
+  it('that are empty never disable TLS', () => {
     assert.equal(problemsOf(flags('--cert-file=')).length, 1);
-    assert.match(warningsOf(flags('--snapshot-count=1 --cert-file=')), /--cert-file is empty/);
+    assert.match(problemsOf(flags('--snapshot-count=1 --cert-file=')).join(), /--cert-file: the value is empty/);
   });
 });
 

@@ -1,13 +1,15 @@
 /** Where a node's secret comes from, which values are accepted, and what is derived from one. */
 import assert from 'node:assert/strict';
-import { createHmac, X509Certificate } from 'node:crypto';
+import { createHash, createHmac, X509Certificate } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { inspect } from 'node:util';
+import { missingValueProblem } from '../../src/config/missing-values.ts';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
+import { parseSecrets } from '../../src/io/cluster-secret.ts';
 import { deriveTrust } from '../../src/io/tls/secret-trust.ts';
 import { fingerprintOf } from '../../src/io/tls/token-text.ts';
+import { budget } from '../budget.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
 const SECRET = 'q0S+0mUuHCvPz3o/7yXh1kq8a2Vd5RgNfJw9TbLcE4I=';
@@ -39,9 +41,46 @@ describe("a node's secret", () => {
       assert.deepEqual(resolve({ secret }).secret, [secret]);
   });
 
-  it('does not appear in a printed configuration', () => {
-    const config = resolve({}, { FUNKNODE_SECRET: SECRET });
-    assert.ok(!`${inspect(config)}${JSON.stringify(config)}`.includes(SECRET));
+  it('can be any random string from openssl or a password manager', () => {
+    const alphanumeric = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
+    const symbols = ['', '!@#$%^&*', '!#$%&()*+-./:;<=>?@[\\]^_`{|}~'];
+    for (let round = 0; round < budget({ quick: 3_000, full: 30_000, long: 100_000 }); round++) {
+      const bytes = createHash('sha512').update(`secret ${round}`).digest();
+      const passwords = symbols
+        .map((extra) => alphanumeric + extra)
+        .map((all) => Array.from(bytes.subarray(0, 32), (byte) => all[byte % all.length]).join(''));
+      const printed = [bytes.toString('base64', 0, 32), bytes.toString('base64', 0, 48), bytes.toString('hex', 0, 16)];
+      for (const secret of [...passwords, ...printed]) {
+        assert.equal(missingValueProblem('secret', secret), undefined, secret);
+        assert.deepEqual(parseSecrets(secret), [secret], secret);
+      }
+    }
+  });
+
+  it('is not text that stands for a secret', () => {
+    const name = 'FUNKNODE_CLUSTER_SECRET_PRODUCTION';
+    const causes: Readonly<Record<string, readonly string[]>> = {
+      placeholder: [
+        `\${${name}}`,
+        `$${name}`,
+        `%${name}%`,
+        `{{.Values.${name}}}`,
+        '$funknodeClusterSecretForProduction',
+      ],
+      reference: [
+        name,
+        'vault:secret/data/shop/funknode#secret',
+        'arn:aws:secretsmanager:eu-west-1:123456789012:secret:shop-Ab3xY9',
+        'op://production/funknode/cluster-secret',
+        `env:${name}`,
+        `ENC(${SECRET})`,
+      ],
+      'keep only the value': [`FUNKNODE_SECRET=${SECRET}`, `export FUNKNODE_SECRET=${OTHER}`, `secret: ${SECRET}`],
+      'sample value': ['change-me-to-a-long-random-secret-value', 'x'.repeat(32)],
+    };
+    for (const [cause, texts] of Object.entries(causes))
+      for (const secret of texts) assert.throws(() => resolve({ secret }), new RegExp(cause), secret);
+    assert.throws(() => resolve({ secret: `${SECRET},\${${name}}` }), /placeholder/);
   });
 
   const refused: readonly (readonly [NodeOptions, Readonly<Record<string, string>>, RegExp])[] = [
@@ -52,7 +91,7 @@ describe("a node's secret", () => {
     [{ secret: file }, {}, /it is a path/],
     [{}, { FUNKNODE_SECRET: '/run/secrets/a-file-that-was-not-mounted' }, /FUNKNODE_SECRET: .*it is a path/],
     [{ tls: true, certFile: file, keyFile: file }, { FUNKNODE_SECRET: SECRET }, /secret and certFile: use one/],
-    [{ secretFile: SECRET }, {}, /secretFile: the file cannot be read: ENOENT/],
+    [{ secretFile: SECRET }, {}, /secretFile: the given value is not the path of a file/],
     [{ secret: SECRET, secretFile: file }, {}, /not both/],
     [{ secret: SECRET, secure: true }, {}, /secret and secure: use one or the other/],
     [{ secret: SECRET, etcdEndpoints: 'http://127.0.0.1:2379' }, {}, /secret: cannot be used with etcdEndpoints/],

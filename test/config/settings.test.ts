@@ -93,7 +93,6 @@ describe('setting sources', () => {
       ],
     );
     assert.deepEqual([config.nodeId, config.zeroconf, config.dataDir], ['0123', true, undefined]);
-    assert.equal(configOf({ yaml: '# nothing\n' }).voters, 5);
   });
 });
 
@@ -130,14 +129,11 @@ describe('invalid settings', () => {
     ]);
   });
 
-  it('cause only a warning for other unknown variables, such as those that Kubernetes sets for a service', () => {
-    const services = ['FUNKNODE', 'FUNKNODE_HTTP', 'FUNKNODE_HEADLESS'];
-    const suffixes = ['SERVICE_HOST', 'SERVICE_PORT', 'SERVICE_PORT_GRPC', 'PORT', 'PORT_7948_TCP_ADDR', 'VERSION'];
-    const names = services.flatMap((service) => suffixes.map((suffix) => `${service}_${suffix}`));
-    const environment = { ...Object.fromEntries(names.map((name) => [name, 'x'])), FUNKNODE_JOIN: '' };
-    const { warnings, problems } = loadTestSettings({ environment });
-    assert.deepEqual([problems, warnings.length], [[], names.length]);
-    assert.ok(warnings.includes('FUNKNODE_HTTP_PORT: unknown setting; did you mean FUNKNODE_HTTP_ENDPOINT?'));
+  it("include every other unknown variable, unless it has another program's prefix", () => {
+    const environment = { FUNKNODE_HTTP_PORT: '80', FUNKNODE_VERSION: '1', ETCD_UNSUPPORTED_ARCH: 'arm' };
+    const { warnings, problems } = loadTestSettings({ argv: ['--env-prefix', 'ETCD'], environment });
+    assert.deepEqual(problems, ['FUNKNODE_HTTP_PORT: unknown setting; did you mean FUNKNODE_HTTP_ENDPOINT?']);
+    assert.match(warnings.join(), /ETCD_UNSUPPORTED_ARCH: unknown setting/);
   });
 });
 
@@ -221,8 +217,8 @@ describe('a setting without a value', () => {
   it('is rejected if the default would select another cluster or disable gossip encryption', () => {
     const problems = problemsOf({ yaml: 'cluster-name:\nencrypt:\n' });
     assert.equal(problems.length, 2);
-    for (const problem of problems) assert.match(problem, / has no value: .*null for the default$/);
-    assert.equal(configOf({ yaml: 'cluster-name: null\nencrypt: ~\n' }).clusterName, 'clusterfunk');
+    for (const problem of problems) assert.match(problem, / has no value: set one/);
+    assert.equal(configOf({ yaml: 'cluster-name: null\n' }).clusterName, 'clusterfunk');
   });
 
   it('is rejected if the default would use other data or another network, or let the node serve alone', () => {
@@ -234,10 +230,10 @@ describe('a setting without a value', () => {
     assert.match(problemsOf({ yaml: 'cidrs-allowed:\n  -\n' }).join(), /cidrs-allowed has a key or an item without/);
   });
 
-  it('causes a warning in other cases, and must still have a known name', () => {
-    const { warnings, problems } = loadTestSettings({ yaml: 'voters:\ntag: {zone: }\nshrads:\n' });
-    assert.match(warnings[0] ?? '', /voters has no value: using the default/);
-    assert.match(warnings[1] ?? '', /tag has a key or an item without a value/);
+  it('is rejected in other cases too, and must still have a known name', () => {
+    const { problems } = loadTestSettings({ yaml: 'voters:\ntag: {zone: }\nshrads:\n' });
+    assert.match(problems[0] ?? '', /voters has no value: set one, or use null for the default/);
+    assert.match(problems[1] ?? '', /tag has a key or an item without a value/);
     assert.match(problems.join(), /shrads: unknown setting; did you mean shards\?/);
   });
 });

@@ -67,7 +67,7 @@ describe('an unquoted secret', () => {
 describe('a map in a settings file', () => {
   for (const name of ['join', 'cidrs-allowed', 'etcd-endpoints', 'console-name'])
     it(`is not mistaken for an empty ${name}`, () => {
-      assert.match(problemsOf({ yaml: `${name}: {10.0.0.0/8}\n` }).join(), /expected a list, not a map/);
+      assert.match(problemsOf({ yaml: `${name}: {10.0.0.0/8: a}\n` }).join(), /expected a list, not a map/);
     });
 
   it('keeps tag keys and values separate', () => {

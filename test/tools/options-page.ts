@@ -15,9 +15,14 @@ const HEAD = `# funknode options
 
 Every option can be set by a flag, an environment variable, or a key in the YAML file named by \`--config\` (or \`FUNKNODE_CONFIG\`).
 Flags override the environment, the environment overrides the file, and the file overrides the default. \`funknode config\` prints
-the effective settings and where each one came from; add \`--json\` for scripts. If a value is invalid, a key is unknown or a variable is misspelled,
-the node reports all such problems and exits with code 78. An unknown flag is a usage error (exit code 2). Other unknown \`FUNKNODE_\`
-variables only cause a warning. An [embedded node](../guides/embedding.md) reads only your options and the secret's variables.
+the effective settings and where each one came from; add \`--json\` for scripts. If a value is invalid, or a key or a \`FUNKNODE_\` variable
+is unknown, the node reports all such problems and exits with code 78. An unknown flag is a usage error (exit code 2).
+
+**To get a default, omit the setting.** An empty value, a placeholder such as \`\${NAME}\` and a settings file without settings are errors.
+So is a security setting that is \`null\` in the file, or \`undefined\` in a program.
+
+An [embedded node](../guides/embedding.md) reads only your options and the secret's variables. It does not start unsecured if another
+variable, such as \`FUNKNODE_TOKEN\`, is meant to secure it.
 
 - The variable for \`--cluster-name\` is \`${environmentName('cluster-name')}\`, and the others are named in the same way.
 - Boolean flags can be written as \`--zeroconf\`, \`--zeroconf=true\`, \`--zeroconf=false\` or \`--no-zeroconf\`.

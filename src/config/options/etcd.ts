@@ -79,7 +79,7 @@ export const ETCD_OPTIONS: OptionTable<EtcdValues> = {
 };
 
 function fileOption(text: string, fallback: string): Option<string | undefined> {
-  const meta = { text, expected: 'a file', valueName: 'file', fallback };
+  const meta = { text, expected: 'a file', valueName: 'file', fallback, isProtective: true };
   return option(matching(/^.+$/).optional(), { group: 'Standalone etcd', ...meta });
 }
 

@@ -1,10 +1,12 @@
 /** Options for the Serf agent features: RPC, discovery, snapshots and event handlers. */
+import { notTheSecretItself } from '../../base/secret-text.ts';
 import { type Endpoint, formatEndpoint, isLoopback } from '../../model/endpoint.ts';
 import type { HandlerSpec } from '../../model/gossip/handler-spec.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { bindEndpoint, handlerSpecs, matching } from '../option-values.ts';
 import { type EndpointOption, option, type OptionTable, switchOption } from '../option.ts';
+import type { Schema } from '../schema.ts';
 
 export interface SerfAgentOptions {
   /**
@@ -52,6 +54,11 @@ export interface SerfRpcConfig {
   readonly authKey: string | undefined;
 }
 
+const RPC_KEY: Schema<string> = matching(/^\S{1,256}$/).refine(
+  (key) => notTheSecretItself(key) === undefined,
+  'it is a reference or a sample value that has not been replaced',
+);
+
 export const SERF_AGENT_OPTIONS: OptionTable<SerfAgentValues> = {
   serfRpcAddr: option(bindEndpoint().optional(), {
     group: 'Endpoints',
@@ -60,12 +67,13 @@ export const SERF_AGENT_OPTIONS: OptionTable<SerfAgentValues> = {
     valueName: 'host:port',
     fallback: 'disabled, whereas Serf agents listen on 127.0.0.1:7373',
   }),
-  serfRpcAuth: option(matching(/^\S{1,256}$/).optional(), {
+  serfRpcAuth: option(RPC_KEY.optional(), {
     group: 'Endpoints',
     text: 'authentication key that Serf agent RPC clients must send',
     expected: 'a key of 1 to 256 characters without whitespace',
     valueName: 'key',
     fallback: 'none, so anyone who can connect can control the node',
+    isSecret: true,
   }),
   serfRpcOpen: switchOption(false, {
     group: 'Endpoints',

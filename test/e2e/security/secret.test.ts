@@ -155,7 +155,7 @@ it('the program, funkctl and every client read the variable, and handlers do not
   process.env['FUNKNODE_SECRET'] = newSecret();
   assert.match((await funkctl(node, 'status')).stderr, /does not use this client's secret/);
   process.env['FUNKNODE_SECRET'] = '';
-  assert.match((await funknode('config')).stderr, /FUNKNODE_SECRET: .*it is empty/);
+  assert.match((await funknode('config')).stderr, /FUNKNODE_SECRET: .*is empty/);
   assert.equal((await funkctl(node, 'status')).code, 2);
   delete process.env['FUNKNODE_SECRET'];
   assert.match((await funkctl(node, 'status')).stderr, /you have no credential: set FUNKNODE_SECRET/);

@@ -84,8 +84,8 @@ async function checkServers(node: FunkNode): Promise<void> {
  * long after the application's.
  */
 async function checkSecondNode(node: FunkNode): Promise<void> {
-  const token = node.tls === undefined ? undefined : await createToken(node);
-  const second = new FunkNode({ ...OPTIONS, secure: undefined, token, join: address(node, 'serf'), inMemory: true });
+  const token = node.tls && { token: await createToken(node) };
+  const second = new FunkNode({ ...OPTIONS, secure: false, ...token, join: address(node, 'serf'), inMemory: true });
   const startedAt = Date.now();
   await second.start();
   await second.ready();
