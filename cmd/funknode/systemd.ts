@@ -53,7 +53,9 @@ export function notifySystemd(
 export function systemdSender(onFailed: (reason: string) => void): SystemdDependencies['send'] {
   let hasFailed = false;
   return (lines) => {
-    execFile('systemd-notify', lines, (error) => {
+    // The other variables may contain secrets.
+    const env = { PATH: process.env['PATH'], NOTIFY_SOCKET: process.env['NOTIFY_SOCKET'] };
+    execFile('systemd-notify', lines, { env }, (error) => {
       if (error === null || hasFailed) return;
       hasFailed = true;
       onFailed(error.message);

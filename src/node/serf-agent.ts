@@ -10,6 +10,7 @@ import { AgentEvents } from '../servers/events/agent-events.ts';
 import { HandlerScripts } from '../servers/events/handler-scripts.ts';
 import type { AgentEventSource } from '../model/gossip/agent-event.ts';
 import { type Endpoint, sameEndpoint } from '../model/endpoint.ts';
+import { childEnvironment } from '../config/child-environment.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
@@ -55,7 +56,9 @@ export class SerfAgent {
     this.#scripts = undefined;
     const events = specs.length > 0 ? this.#eventsOf(handle) : undefined;
     const reportFailure = this.#failures().reporter('event_handler');
-    if (events !== undefined) this.#scripts = new HandlerScripts({ handle, specs, logger, events, reportFailure });
+    const environment = (): NodeJS.ProcessEnv => childEnvironment(this.#config);
+    if (events !== undefined)
+      this.#scripts = new HandlerScripts({ handle, specs, logger, events, reportFailure, environment });
   }
 
   /**

@@ -43,8 +43,6 @@ it('concurrent lookups of a name take one of the threads of libuv, and their res
 
 it('handlers and checks do not inherit the connection to systemd', { skip: process.platform === 'win32' }, async () => {
   Object.assign(process.env, { NOTIFY_SOCKET: '/none', WATCHDOG_USEC: '1', WATCHDOG_PID: '1', OTHER: 'kept' });
-  for (const options of [{}, { env: process.env }]) {
-    const { stdout } = spawnShell('echo "$NOTIFY_SOCKET$WATCHDOG_USEC$WATCHDOG_PID$OTHER"', options);
-    assert.equal(await text(stdout ?? assert.fail()), 'kept\n');
-  }
+  const { stdout } = spawnShell('echo "$NOTIFY_SOCKET$WATCHDOG_USEC$WATCHDOG_PID$OTHER"', { env: process.env });
+  assert.equal(await text(stdout ?? assert.fail()), 'kept\n');
 });

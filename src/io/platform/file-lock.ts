@@ -177,7 +177,9 @@ async function flockHolder(program: string, path: string): Promise<number | unde
 /** Runs `flock` on the descriptor. Resolves with false if the lock is already held. */
 function flock(program: string, fd: number): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const child = spawn(program, ['-n', '-x', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] });
+    // The other variables may contain secrets.
+    const env = { PATH: process.env['PATH'] };
+    const child = spawn(program, ['-n', '-x', '3'], { env, stdio: ['ignore', 'ignore', 'pipe', fd] });
     let stderr = '';
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       stderr = (stderr + text).slice(0, STDERR_CHARS_MAX);

@@ -1,7 +1,6 @@
 /** Runs event handler and check commands with `/bin/sh -c`, or with `cmd.exe` on Windows. */
 import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { win32 } from 'node:path';
-import { SECRET_VARIABLE } from '../cluster-secret.ts';
 import { ignoring } from './system-error.ts';
 
 /** With these variables, a command could report to systemd in the node's name (sd_notify(3)). */
@@ -13,23 +12,25 @@ const WITHOUT_SYSTEMD = { NOTIFY_SOCKET: undefined, WATCHDOG_USEC: undefined, WA
  */
 export function spawnShell(
   command: string,
-  options: Pick<SpawnOptions, 'env' | 'stdio'>,
+  options: Pick<SpawnOptions, 'stdio'> & { readonly env: NodeJS.ProcessEnv },
   parameters: readonly string[] = [],
 ): ChildProcess {
-  // Commands never get the cluster's secret. On Windows, the variable's name can have any case.
-  const inherited = Object.entries(options.env ?? process.env).filter(
-    ([name]) => name.toUpperCase() !== SECRET_VARIABLE,
-  );
-  const env = { ...Object.fromEntries(inherited), ...WITHOUT_SYSTEMD };
+  const env = { ...options.env, ...WITHOUT_SYSTEMD };
   if (process.platform === 'win32') return spawn(command, { ...options, env, shell: true, windowsHide: true });
   // The shell leads a new process group, so that its children can be killed with it.
   return spawn('/bin/sh', ['-c', command, '/bin/sh', ...parameters], { ...options, env, detached: true });
 }
 
-/** Returns the variables whose values the shell would parse as part of the command. Only `cmd.exe` does that. */
-export function expandedVariables(command: string): string[] {
-  if (process.platform !== 'win32') return [];
-  return [...command.toUpperCase().matchAll(/%(\w+)(?=[%:])/g)].map(([, name]) => name as string);
+/**
+ * Returns a variable's value that is safe to pass to a command, although anyone can choose the text. `cmd.exe` expands
+ * `%NAME%` before it parses a line, also in a batch file, and even a space or `=` can then start another command. On
+ * Windows, every character that could have a meaning there becomes an escape such as `\u0026`.
+ */
+export function inertValue(text: string): string {
+  if (process.platform !== 'win32') return text;
+  return text.replace(/[^\p{L}\p{N}\p{M}_.:/+-]/gu, (character) =>
+    character.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`),
+  );
 }
 
 /**
@@ -45,7 +46,7 @@ export function killShell(shell: ChildProcess): Error | undefined {
   if (shell.exitCode !== null || shell.signalCode !== null) return undefined;
   const taskkill = win32.join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', 'taskkill.exe');
   // If taskkill fails, at least kill the shell itself.
-  execFile(taskkill, ['/pid', String(pid), '/t', '/f'], { windowsHide: true }, () => shell.kill());
+  execFile(taskkill, ['/pid', String(pid), '/t', '/f'], { env: {}, windowsHide: true }, () => shell.kill());
   return undefined;
 }
 

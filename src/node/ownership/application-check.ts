@@ -5,6 +5,7 @@
  */
 import { get } from 'node:http';
 import { get as getSecurely } from 'node:https';
+import { childEnvironment } from '../../config/child-environment.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Logger } from '../../model/ports/logger.ts';
@@ -103,16 +104,26 @@ export function checkApplication({
 }): () => Promise<void> {
   const { appCheck, appCheckInterval } = config;
   if (appCheck === undefined) return async () => undefined;
-  const probe = createProbe(appCheck, appCheckInterval, () => beats.count);
+  const probe = createProbe(
+    appCheck,
+    appCheckInterval,
+    () => beats.count,
+    () => childEnvironment(config),
+  );
   const check = new ApplicationCheck({ handle, config, probe, logger });
   check.start();
   return async () => check[Symbol.dispose]();
 }
 
 /** Creates the probe for `--app-check`. */
-export function createProbe(check: string, timeoutMs: number, beats: () => number): ApplicationCheckOptions['probe'] {
+export function createProbe(
+  check: string,
+  timeoutMs: number,
+  beats: () => number,
+  environment: () => NodeJS.ProcessEnv,
+): ApplicationCheckOptions['probe'] {
   if (/^https?:\/\//.test(check)) return () => probeUrl(check, timeoutMs);
-  if (check !== 'heartbeat') return () => runCommand(check, timeoutMs);
+  if (check !== 'heartbeat') return () => runCommand(check, timeoutMs, environment());
   let seen = beats();
   return async () => {
     const before = seen;
@@ -138,9 +149,9 @@ function probeUrl(url: string, timeoutMs: number): Promise<string | undefined> {
   });
 }
 
-function runCommand(command: string, timeoutMs: number): Promise<string | undefined> {
+function runCommand(command: string, timeoutMs: number, env: NodeJS.ProcessEnv): Promise<string | undefined> {
   return new Promise((resolve) => {
-    const child = spawnShell(command, { stdio: 'ignore' });
+    const child = spawnShell(command, { env, stdio: 'ignore' });
     const limit = setTimeout(() => {
       resolve(`${command} did not exit within ${formatExactDuration(timeoutMs)}`);
       killShell(child);

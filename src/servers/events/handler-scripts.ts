@@ -10,7 +10,7 @@ import type { Logger } from '../../model/ports/logger.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { type HandlerSpec, isWanted } from '../../model/gossip/handler-spec.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
-import { killShell } from '../../io/platform/shell.ts';
+import { inertValue, killShell } from '../../io/platform/shell.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 import { type PipedShellOptions, spawnPipedShell } from '../../io/platform/piped-shell.ts';
 
@@ -32,6 +32,8 @@ export interface HandlerScriptsOptions {
   readonly logger: Logger;
   readonly reportFailure: ReportFailure;
   readonly events: AgentEventSource;
+  /** Returns the variables that the scripts inherit. */
+  readonly environment: () => NodeJS.ProcessEnv;
 }
 
 interface Run {
@@ -125,7 +127,11 @@ export class HandlerScripts {
         resolve({ output: tail.bytes, cut: tail.cut, failure });
       };
       const onOutput = (bytes: Buffer): void => tail.add(bytes);
-      const child = startShell(script, { env: { ...process.env, ...env }, input, onOutput, onExit }, notRun);
+      const child = startShell(
+        script,
+        { env: { ...this.#options.environment(), ...env }, input, onOutput, onExit },
+        notRun,
+      );
       if (child === undefined) return;
       const kill = (): void => {
         killed = `was killed after ${formatExactDuration(RUN_MS_MAX)}, or because the node stopped`;
@@ -185,10 +191,10 @@ function buildEnvironment(event: AgentEvent, handle: NodeHandle): Record<string,
   };
   for (const [tag, value] of tags) env[`SERF_TAG_${tag.toUpperCase().replace(/[^A-Z0-9_]/g, '_')}`] = value;
   if (event.event === 'user') {
-    env['SERF_USER_EVENT'] = event.name;
+    env['SERF_USER_EVENT'] = inertValue(event.name);
     env['SERF_USER_LTIME'] = String(event.lamportTime);
   } else if (event.event === 'query') {
-    env['SERF_QUERY_NAME'] = event.name;
+    env['SERF_QUERY_NAME'] = inertValue(event.name);
     env['SERF_QUERY_LTIME'] = String(event.lamportTime);
   }
   // Escape NUL characters. Any member can put one in an event name, but environment variables cannot contain them.

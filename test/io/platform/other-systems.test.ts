@@ -15,7 +15,7 @@ import { listenForStop } from '../../../cmd/funknode/signals.ts';
 import { chooseInterface, type Host } from '../../../src/config/host-interface.ts';
 import { resolveNodeConfig } from '../../../src/config/node-config.ts';
 import { isAccessibleToOthers } from '../../../src/io/platform/files.ts';
-import { killShell, spawnShell } from '../../../src/io/platform/shell.ts';
+import { inertValue, killShell, spawnShell } from '../../../src/io/platform/shell.ts';
 import { stateDirectory, userName } from '../../../src/io/platform/user.ts';
 import { markBorrowed } from '../../../src/io/storage/borrowed-directory.ts';
 import { lockDirectory } from '../../../src/io/storage/data-directory.ts';
@@ -169,21 +169,21 @@ describe('process handling on Windows', () => {
     const kill = mock.fn();
     const spawned = replace(childProcess, 'spawn', () => ({ pid: 42, exitCode: null, signalCode: null, kill }));
     const executed = replace(childProcess, 'execFile', (...args: (() => void)[]) => args.at(-1)?.());
-    killShell(spawnShell('check.cmd', { stdio: 'ignore', env: { Funknode_Secret: 'hidden', A: '1' } }));
+    killShell(spawnShell('check.cmd', { stdio: 'ignore', env: { A: '1' } }));
     const options = { stdio: 'ignore', env: { A: '1' }, shell: true, windowsHide: true };
     assert.equal(JSON.stringify(spawned), JSON.stringify([['check.cmd', options]]));
     assert.match(String(executed[0]?.slice(0, 2)), /taskkill\.exe,\/pid,42,\/t,\/f$/);
     assert.equal(kill.mock.callCount(), 1);
   });
 
-  it('refuses an event handler whose command would contain the name of an event or a query', () => {
-    const resolve = (eventHandler: string) => resolveNodeConfig({ interface: '127.0.0.1', eventHandler });
-    const unsafe = ['user=log.exe %SERF_USER_EVENT%', 'log.exe %TEMP% "%serf_query_name:~0,8%"'];
+  it("escapes every character in an event's name that cmd.exe could parse", () => {
+    const unsafe = 'a b&|<>^"%!()=,;@\\\r\n';
     simulate('linux');
-    for (const handler of unsafe) assert.equal(resolve(handler).eventHandlers.length, 1);
+    assert.equal(inertValue(unsafe), unsafe);
     simulate('win32');
-    for (const handler of unsafe) assert.throws(() => resolve(handler), /would let the sender inject a command/);
-    assert.equal(resolve('log.exe %SERF_EVENT% SERF_USER_EVENT').eventHandlers.length, 1);
+    assert.match(inertValue(unsafe), /^a\\u0020b(?:\\u00[\da-f]{2})+$/);
+    assert.equal(JSON.parse(`"${inertValue(`${unsafe}🙂`)}"`), `${unsafe}🙂`);
+    assert.equal(inertValue('déploy-web_1.2:eu/west'), 'déploy-web_1.2:eu/west');
   });
 
   for (const [event, argument] of [['SIGINT'], ['SIGBREAK'], ['SIGHUP'], ['message', 'shutdown']] as const)
@@ -211,7 +211,15 @@ describe('process handling on macOS', () => {
     simulate('darwin');
     replace(childProcess, 'spawn', () => Object.assign(new EventEmitter(), { pid: 4711 }));
     const kills = replace(process, 'kill', () => fail('EPERM'));
-    assert.match((await createProbe('check', 1, () => 0)()) ?? '', /within 1ms/);
+    assert.match(
+      (await createProbe(
+        'check',
+        1,
+        () => 0,
+        () => ({}),
+      )()) ?? '',
+      /within 1ms/,
+    );
     await new Promise(setImmediate);
     assert.deepEqual(kills, [[-4711, 'SIGKILL']]);
   });

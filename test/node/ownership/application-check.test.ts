@@ -63,14 +63,24 @@ describe('the application check', () => {
     const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
     let beats = 0;
     const ask = (check: string, timeoutMs = 60_000): Promise<string | undefined> =>
-      createProbe(check, timeoutMs, () => beats)();
+      createProbe(
+        check,
+        timeoutMs,
+        () => beats,
+        () => process.env,
+      )();
     assert.equal(await ask(`${base}/well`), undefined);
     assert.match((await ask(`${base}/ill`)) ?? '', /ill returned status 503/);
     assert.match((await ask(`${base}/hangs`, 50)) ?? '', /not respond within 50ms/);
     assert.equal(await ask('exit 0'), undefined);
     assert.match((await ask('exit 3')) ?? '', /exited with 3/);
     assert.match((await ask('node -e "setTimeout(Object, 60000)"', 50)) ?? '', /not exit within 50ms/);
-    const heard = createProbe('heartbeat', 1_000, () => beats);
+    const heard = createProbe(
+      'heartbeat',
+      1_000,
+      () => beats,
+      () => ({}),
+    );
     assert.match((await heard()) ?? '', /no heartbeat/);
     beats += 1;
     assert.equal(await heard(), undefined);

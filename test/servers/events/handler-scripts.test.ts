@@ -185,7 +185,14 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
     const soon = { windowMs: 5, quietMs: 1 };
     const events = new AgentEvents({ members: soon, users: soon }, failTest);
     handle.subscribe((event) => events.note(event));
-    return new HandlerScripts({ handle, reportFailure: failTest, specs: [parsed], logger, events: events.subscribe });
+    return new HandlerScripts({
+      handle,
+      reportFailure: failTest,
+      specs: [parsed],
+      logger,
+      events: events.subscribe,
+      environment: () => process.env,
+    });
   }
 
   /** Delivers events in one tick, and resolves with the query name that the handler saw. */
