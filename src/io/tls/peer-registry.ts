@@ -66,6 +66,8 @@ export type RemovalsState = 'unknown' | 'stale' | 'confirmed';
 
 /** The maximum number of cached candidates. The cache is emptied when it is full. */
 const CANDIDATES_MAX = 4_096;
+/** Many of a CA's certificates have no common name, so a member must have announced the key of such a certificate. */
+const NO_NAME: string = nameDigest(undefined);
 
 export class PeerRegistry {
   #material: TlsMaterial;
@@ -131,14 +133,15 @@ export class PeerRegistry {
     if (removed !== undefined) return { identity: undefined, removed };
     this.#own ??= this.#examine(parseCertificate(this.#material.certificate));
     if (candidate.name === this.#own.name && candidate.id === this.#own.id) return { identity: node, isOwn: true };
-    if (candidate.name !== this.#own.name && !this.#isKnown(candidate)) return { identity: user };
+    if (!this.#isKnown(candidate, this.#own)) return { identity: user };
     return this.#removalsState === 'unknown' ? { identity: node, mayBeRemoved: true } : { identity: node };
   }
 
-  #isKnown({ name }: Candidate): boolean {
+  #isKnown({ name, id }: Candidate, own: Candidate): boolean {
     const { domain, peerRules } = this.#material;
     if (domain !== undefined || this.#announcements === undefined || listsNames(peerRules)) return true;
-    return this.#byName.has(name);
+    if (name === NO_NAME) return this.#byName.get(name)?.some((one) => one.id === id) === true;
+    return name === own.name || this.#byName.has(name);
   }
 
   #removalOf(candidate: Candidate, node: Identity): Removal | undefined {

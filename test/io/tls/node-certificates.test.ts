@@ -55,3 +55,17 @@ it('a node is recognized by an announced or a listed name', { skip: skipWithout(
     assert.equal(await kindOf(ann, files, [unnamed], [host]), 'user');
   }
 });
+
+it('a certificate without a common name needs an announced key', { skip: skipWithout('openssl') }, async () => {
+  const folder = tempDir('nameless');
+  const by = issue(folder, 'ca', { extensions: CA });
+  const nameless = (name: string): Issued => issue(folder, name, { by, subject: '/O=shop' });
+  const [n1, other, files] = [nameless('n1'), nameless('other'), { caFile: by.certFile, ...nameless('own') }];
+  const material = { certificate: readFileSync(n1.certFile, 'utf8'), key: '', authorities: [], domain: undefined };
+  const tags = new Map([[TAG_PLAIN, 'refused'], ...certificateTags(material, 0)]);
+  const members = [{ name: 'n1', status: 'alive', raft: '', memberId: undefined, tags }] as const;
+  assert.equal(await kindOf(n1, files, members), 'node');
+  assert.equal(await kindOf(files, files, []), 'node');
+  assert.equal(await kindOf(other, files, members), undefined);
+  assert.equal(await kindOf(other, files, members, ['localhost']), 'node');
+});
