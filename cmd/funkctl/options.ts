@@ -30,6 +30,8 @@ export function parseLogin(text: string): { readonly user: string; readonly pass
 export interface TlsFiles {
   readonly caFile: string;
   readonly serverName?: string | undefined;
+  /** The address from `--endpoint`. Without a server name, other nodes may have a certificate for its host too. */
+  readonly endpoint?: string | undefined;
   readonly certFile?: string | undefined;
   readonly keyFile?: string | undefined;
 }

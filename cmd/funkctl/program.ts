@@ -44,7 +44,7 @@ export function program(): Command {
     .addOption(
       new Option(
         '--server-name <names>',
-        "with --ca-file: the name that a node's certificate must have, or several separated by commas; without it, any server certificate from that CA is accepted",
+        "with --ca-file: the name that a node's certificate must have, or several separated by commas; by default, the host that funkctl connects to",
       ).env('FUNKCTL_SERVER_NAME'),
     )
     .addOption(new Option('--cert-file <path>', 'your client certificate, signed by that CA').env('FUNKCTL_CERT_FILE'))

@@ -19,6 +19,8 @@ import {
   type StoredCredential,
   writeCredential,
 } from '../../src/io/tls/credential-file.ts';
+import { unlessSecret } from '../../src/base/secret-text.ts';
+import { withHosts } from '../../src/io/tls/secure-options.ts';
 import { PEM_BYTES_MAX, readUserFile } from '../../src/io/user-file.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
 import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
@@ -62,8 +64,11 @@ export async function connectAt(
   const asUser = login && { login };
   const plain =
     asUser === undefined ? connectOptions : { ...connectOptions, credentials: { authorities: [], ...asUser } };
-  if (files !== undefined)
-    return await connectManagement(at, { ...connectOptions, credentials: { ...readTlsFiles(files), ...asUser } });
+  if (files !== undefined) {
+    const hosts = [at, parseEndpoint(files.endpoint ?? '', MANAGEMENT_PORT)].flatMap((one) => one?.host ?? []);
+    const credentials = withHosts({ ...readTlsFiles(files), ...asUser }, hosts);
+    return await connectManagement(at, { ...connectOptions, credentials });
+  }
   const fromSecret = readSecretCredentials();
   if (fromSecret !== undefined)
     return await connectManagement(at, { ...connectOptions, credentials: { ...fromSecret, ...asUser } });
@@ -189,7 +194,7 @@ function readTlsFiles({ caFile, certFile, keyFile, serverName }: TlsFiles): Clus
   return {
     authorities: [readPemFile('--ca-file', caFile)],
     domain: undefined,
-    serverName: serverName?.split(',').map((name) => name.trim()),
+    ...(serverName !== undefined && { serverName: serverName.split(',').map((name) => name.trim()) }),
     ...(certFile !== undefined && { certificate: readPemFile('--cert-file', certFile) }),
     ...(keyFile !== undefined && { key: readPemFile('--key-file', keyFile) }),
   };
@@ -197,7 +202,7 @@ function readTlsFiles({ caFile, certFile, keyFile, serverName }: TlsFiles): Clus
 
 function readPemFile(option: string, path: string): string {
   const text = readUserFile(path, { bytesMax: PEM_BYTES_MAX });
-  if (typeof text !== 'string') throw new ExitError(EXIT_USAGE, `${option}: ${path} ${text.problem}`);
+  if (typeof text !== 'string') throw new ExitError(EXIT_USAGE, `${option}: ${unlessSecret(path)} ${text.problem}`);
   if (!text.includes('-----BEGIN ')) throw new ExitError(EXIT_USAGE, `${option}: ${path} is not a PEM file`);
   return text;
 }

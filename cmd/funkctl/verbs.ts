@@ -2,6 +2,8 @@
 import type { Command, CommandOptions } from 'commander';
 import { withoutArguments } from '../usage-errors.ts';
 import { abbreviated } from '../../src/model/text/printed-text.ts';
+import { describeUnset } from '../../src/io/unset-fields.ts';
+import { checkVariables } from './variables.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
 import { withHint } from './help.ts';
 import { type GlobalOptions, parsePermission } from './options.ts';
@@ -52,6 +54,23 @@ export function globals(command: Command, timeoutMs = 10_000): GlobalOptions {
     user?: GlobalOptions['login'];
   }>();
   const { caFile, certFile, keyFile, serverName, user } = rest;
+  checkVariables(process.env);
+  const given = {
+    endpoint,
+    server,
+    interface: rest.interface,
+    'cluster-name': clusterName,
+    'ca-file': caFile,
+    'cert-file': certFile,
+  };
+  for (const [name, value] of Object.entries({ ...given, 'key-file': keyFile, 'server-name': serverName })) {
+    // In `--endpoint $UNSET --ca-file=ca.crt`, the shell drops the value.
+    const problem = value === undefined ? undefined : value.startsWith('--') ? 'missing' : describeUnset(value);
+    if (problem !== undefined)
+      command.error(`error: the value of --${name} is ${problem}: set it, or omit the option and its variable`, {
+        exitCode: EXIT_USAGE,
+      });
+  }
   if (caFile === undefined && (certFile ?? keyFile) !== undefined)
     command.error('error: --cert-file and --key-file require --ca-file', {
       exitCode: EXIT_USAGE,
@@ -60,13 +79,13 @@ export function globals(command: Command, timeoutMs = 10_000): GlobalOptions {
     command.error('error: --server-name requires --ca-file', { exitCode: EXIT_USAGE });
   const at = server?.replace(/^https?:\/\/(.*?)\/?$/, '$1') ?? endpoint;
   return {
-    ...(at === undefined || at === '' ? {} : { endpoint: at }),
+    ...(at === undefined ? {} : { endpoint: at }),
     ...(rest.interface === undefined ? {} : { interface: rest.interface }),
     ...(clusterName === undefined ? {} : { clusterName }),
     zeroconf,
     timeoutMs: timeout ?? timeoutMs,
     json,
-    ...(caFile === undefined ? {} : { files: { caFile, certFile, keyFile, serverName } }),
+    ...(caFile === undefined ? {} : { files: { caFile, certFile, keyFile, serverName, endpoint: at } }),
     ...(user === undefined ? {} : { login: user }),
   };
 }

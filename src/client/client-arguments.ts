@@ -20,6 +20,8 @@ import {
 import type { MethodChecks } from '../api/checked-methods.ts';
 import { address, count, number, signalOptions } from '../api/shared-checks.ts';
 import { optionFields } from '../io/option-fields.ts';
+import { withoutUnsetFields } from '../io/unset-fields.ts';
+import type { ClusterCredentials } from './client-options.ts';
 import type { ManagementClient } from './client.ts';
 
 const texts: Check = optional(listOf(text));
@@ -42,6 +44,12 @@ const token: Check = (value, name) => {
     throw new InvalidArgumentError(`${name} must not contain line breaks or other characters outside printable ASCII`);
 };
 
+/** Unlike `text`, it does not quote the value. */
+export const password: Check = (value, name) => {
+  if (typeof value !== 'string') throw new InvalidArgumentError(`${name} must be text`);
+  text(value, name);
+};
+
 /** An empty value, as from an unset variable, must not turn the check off. OpenSSL takes a leading dot as a wildcard. */
 const serverName: Check = (value, name) => {
   const names: readonly unknown[] = [value].flat();
@@ -52,7 +60,7 @@ const serverName: Check = (value, name) => {
     throw new InvalidArgumentError(`${name} must be a DNS name or an IP address without a port, or a list of them`);
 };
 
-export const CREDENTIALS: Check = optionFields(
+const credentialFields: Check = optionFields(
   {
     authorities: listOf(text),
     domain: optional(text),
@@ -61,18 +69,33 @@ export const CREDENTIALS: Check = optionFields(
     certificate: optional(text),
     key: optional(text),
     token: optional(token),
-    login: optional(optionFields({ user: text, password: text })),
+    login: optional(withoutUnsetFields(['user'], optionFields({ user: text, password }))),
   },
   // A stored credential and a node's own credentials have these too.
-  ['clusterName', 'user', 'endpoints', 'path', 'peerRules', 'forClients'],
+  ['clusterName', 'user', 'endpoints', 'path', 'peerRules', 'forClients', 'isNode'],
 );
 
+const credentials: Check = withoutUnsetFields(['serverName', 'servername', 'token', 'login'], (value, name) => {
+  credentialFields(value, name);
+  const { authorities, certificate, login, token } = value as ClusterCredentials;
+  // Only a password is sent without TLS, and only on request.
+  const isPlain = authorities.length === 0 && login !== undefined && (certificate ?? token) === undefined;
+  if (!isPlain && (authorities.length === 0 || !authorities.every((pem) => pem.includes('-----BEGIN '))))
+    throw new InvalidArgumentError(`${name}.authorities must contain the CA certificates in PEM format`);
+});
+
+/** Like `optionFields`, for options that also have `credentials`. `others` lists further security options. */
+export function optionsWithCredentials(checks: ArgumentChecks, others: readonly string[] = []): Check {
+  const check = optionFields({ ...checks, credentials: optional(credentials) });
+  // `optionFields` ignores an unknown option that is undefined, and a node's `secret` is easily passed here.
+  return withoutUnsetFields(['credentials', 'secret', ...others], check);
+}
+
 export const CONNECT_OPTIONS: Check = optional(
-  optionFields({
+  optionsWithCredentials({
     ...call,
     connectTimeoutMs: optional(finiteMilliseconds),
     keepalive: optional(keepalive),
-    credentials: optional(CREDENTIALS),
   }),
 );
 

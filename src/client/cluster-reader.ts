@@ -15,7 +15,7 @@ import {
 } from '../api/watch-iterator.ts';
 import { optionFields } from '../io/option-fields.ts';
 import { MANAGEMENT_PORT } from './client.ts';
-import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
+import { ADDRESSES, optionsWithCredentials } from './client-arguments.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { InvalidEndpointError } from './client-errors.ts';
 import { ClusterWatch } from './cluster-watch.ts';
@@ -340,7 +340,7 @@ export class ClusterReader implements ClosableSource, AsyncDisposable {
  * @throws {InvalidEndpointError} if an address cannot be parsed.
  */
 export function openClusterReader(addresses: string | readonly string[], options: ReaderOptions = {}): ClusterReader {
-  const checks = optionFields({ clusterName: optional(text), credentials: optional(CREDENTIALS) });
+  const checks = optionsWithCredentials({ clusterName: optional(text) });
   checkCall({ addresses: ADDRESSES, options: optional(checks) }, addresses, options);
   const given = typeof addresses === 'string' ? [addresses] : addresses;
   const contacts = given.map((address) => {

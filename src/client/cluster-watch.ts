@@ -17,6 +17,7 @@ import { TAG_CA } from '../model/gossip/tags.ts';
 import { isNodeFull, retryWhileBusy } from './busy-nodes.ts';
 import type { ClusterMember } from './client-messages.ts';
 import type { ClientConnection } from './client-connection.ts';
+import { withHosts } from '../io/tls/secure-options.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { ManagementClient, managementEndpoint } from './client.ts';
 import { CallRefusedError, WrongClusterError } from './client-errors.ts';
@@ -289,13 +290,14 @@ export class ClusterWatch implements ClusterSource {
     onConnecting: (client: Client) => void,
   ): Promise<ClientConnection> {
     const credentials = this.#options.credentials?.();
+    const hosts = [address, ...this.#options.contacts()].map((one) => managementEndpoint(one).host);
     const allowsSlowLink = this.#options.random.next() < SLOW_LINK_SHARE;
     const options = {
       timeoutMs: CONNECT_TIMEOUT_MS,
       ...(allowsSlowLink && { connectTimeoutMs: SLOW_LINK_STEP_MS }),
       keepalive: KEEPALIVE,
       signal,
-      ...(credentials && { credentials }),
+      ...(credentials && { credentials: withHosts(credentials, hosts) }),
     };
     return await openConnection(managementEndpoint(address), options, this.#home, onConnecting);
   }

@@ -5,13 +5,12 @@
  * leader, but keeps that stream open until its pending requests have their responses.
  */
 import { type Client, type ClientDuplexStream, type StatusObject, status as Status } from '@grpc/grpc-js';
-import { checkCall, optional } from '../base/arguments.ts';
+import { checkCall } from '../base/arguments.ts';
 import type { KvAsk as KvRequestMessage } from '../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest } from '../gen/funk/v1/KvExchangeRequest.ts';
 import type { KvExchangeResponse__Output } from '../gen/funk/v1/KvExchangeResponse.ts';
 import type { KvTold__Output } from '../gen/funk/v1/KvTold.ts';
 import { openStream } from '../io/grpc-stream.ts';
-import { optionFields } from '../io/option-fields.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
 import { type KvRequest, mapSessions } from '../model/kv/kv.ts';
 import { abortable } from '../api/abortable.ts';
@@ -20,7 +19,7 @@ import { BusyError, kvErrorFromCode, type KvDone, SessionExpiredError } from '..
 import { unsentErrors } from '../api/kv/unsent-errors.ts';
 import { statusOf } from '../io/grpc-status.ts';
 import { MANAGEMENT_PORT } from './client.ts';
-import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
+import { ADDRESSES, optionsWithCredentials } from './client-arguments.ts';
 import { type ClusterCredentials, authorizationMetadata } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 import { isNodeFull } from './busy-nodes.ts';
@@ -341,11 +340,7 @@ export function connectKv(
   endpoints: string | Endpoint | readonly (string | Endpoint)[],
   options: ConnectKvOptions = {},
 ): KvClient {
-  checkCall(
-    { endpoints: ADDRESSES, options: optionFields({ credentials: optional(CREDENTIALS) }) },
-    endpoints,
-    options,
-  );
+  checkCall({ endpoints: ADDRESSES, options: optionsWithCredentials({}) }, endpoints, options);
   const wanted = Array.isArray(endpoints) ? (endpoints as readonly (string | Endpoint)[]) : [endpoints as string];
   const parsed = wanted.map((endpoint) => {
     const one = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;

@@ -1,6 +1,12 @@
 /** Gives a client that has the cluster's secret a certificate for `root`, without contacting the cluster. */
 import { checkCall, InvalidArgumentError, text } from '../base/arguments.ts';
-import { environmentSecrets, parseSecrets, SECRET_FORM, type Secrets } from '../io/cluster-secret.ts';
+import {
+  environmentSecrets,
+  misnamedSecretProblem,
+  parseSecrets,
+  SECRET_FORM,
+  type Secrets,
+} from '../io/cluster-secret.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { CERTIFICATE_LIFETIME_MS, issueCertificate, newKeyPair } from '../io/tls/certificate-authority.ts';
 import { parseCertificateIdentity } from '../io/tls/identity-directory.ts';
@@ -59,7 +65,7 @@ export function isFromSecret(credentials: Partial<ClusterCredentials> | undefine
 }
 
 function readEnvironment(): Secrets | undefined {
-  const secrets = environmentSecrets(process.env);
+  const secrets = environmentSecrets(process.env) ?? misnamedSecretProblem(process.env);
   if (typeof secrets === 'string') throw new InvalidArgumentError(secrets);
   return secrets;
 }

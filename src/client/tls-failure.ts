@@ -21,11 +21,17 @@ export function serverCertificateProblem(
   const { authorities = [] } = credentials;
   if (authorities.length === 0) return Promise.resolve(undefined);
   return new Promise((resolve) => {
-    const options = { ...clusterTls({ authorities }), host, port, ALPNProtocols: ['h2'], rejectUnauthorized: false };
+    const options = {
+      ...clusterTls({ authorities, isNode: () => true }),
+      host,
+      port,
+      ALPNProtocols: ['h2'],
+      rejectUnauthorized: false,
+    };
     const socket = connect(options, () => {
       resolve(
         socket.authorized
-          ? serverNameError(socket.getPeerCertificate(), credentials)?.message
+          ? serverNameError(socket.getPeerCertificate(), credentials, host)?.message
           : describeFailure(socket, authorities),
       );
       // A reset would make the node log a failed handshake.

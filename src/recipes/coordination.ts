@@ -15,7 +15,7 @@ import {
   booleanValue,
   textUpTo,
 } from '../base/arguments.ts';
-import { CREDENTIALS } from '../client/client-arguments.ts';
+import { optionsWithCredentials } from '../client/client-arguments.ts';
 import type { ClusterCredentials } from '../client/client-options.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import type { KvBytes } from '../api/kv/kv-arguments.ts';
@@ -295,7 +295,7 @@ export class Coordination implements AsyncDisposable {
 export function coordination(source: StoreSource, options: CoordinationOptions): Coordination {
   const ttl = optional(wholeNumber(TTL_MS_MIN, TTL_MS_MAX));
   const stopTimeoutMs = optional(wholeNumber(0, TTL_MS_MAX));
-  const fields = optionFields({ namespace: recipeName, ttlMs: ttl, credentials: optional(CREDENTIALS), stopTimeoutMs });
+  const fields = optionsWithCredentials({ namespace: recipeName, ttlMs: ttl, stopTimeoutMs });
   checkCall({ source: SOURCE, options: fields }, source, options);
   const { namespace, ttlMs = TTL_MS } = options;
   if (namespace === '') throw new InvalidArgumentError('options.namespace must not be empty');

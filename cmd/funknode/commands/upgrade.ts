@@ -18,6 +18,7 @@ import type { Log } from '../logging.ts';
 import { directoriesBelow } from './default-directories.ts';
 import { canSendSignals } from '../../../src/io/platform/signals.ts';
 import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { constants } from 'node:os';
 
 const RETRY_INTERVAL_MS = 1_000;
@@ -118,7 +119,13 @@ function credentialsOf({ tls, config }: FunkNode): { readonly credentials?: Clus
   if (tls === undefined && config.tls && config.certFile !== undefined) {
     const pem = readUserFile(config.certFile, { bytesMax: PEM_BYTES_MAX, isReload: true });
     if (typeof pem !== 'string') throw new Error(`${config.certFile} ${pem.problem}`);
-    return { credentials: { authorities: [pem], domain: undefined } };
+    return {
+      credentials: {
+        authorities: [pem],
+        domain: undefined,
+        isNode: ({ raw }) => raw.equals(new X509Certificate(pem).raw),
+      },
+    };
   }
   if (tls === undefined) return {};
   const { ca: authorities, cert: certificate, key } = tls;
@@ -126,6 +133,7 @@ function credentialsOf({ tls, config }: FunkNode): { readonly credentials?: Clus
     credentials: {
       authorities,
       domain: undefined,
+      isNode: ({ raw }) => raw.equals(new X509Certificate(certificate ?? '').raw),
       ...(certificate !== undefined && { certificate }),
       ...(key !== undefined && { key }),
     },
@@ -148,7 +156,10 @@ const PROCESS_NOT_VISIBLE =
 function findUpgradeTarget(lockFile: string, recordedPid: number): UpgradeTarget {
   if (process.platform !== 'linux') {
     // Other operating systems do not have PID namespaces.
-    const command = execFileSync('ps', ['-ww', '-o', 'command=', '-p', String(recordedPid)], { encoding: 'utf8' });
+    const command = execFileSync('ps', ['-ww', '-o', 'command=', '-p', String(recordedPid)], {
+      encoding: 'utf8',
+      env: { PATH: process.env['PATH'] },
+    });
     return programProblem(recordedPid, command.trim().split(' ')) ?? { pid: recordedPid };
   }
   // If /proc was mounted from an outer namespace, its PIDs differ from the ones that this process uses.

@@ -53,7 +53,7 @@ export async function certificateProblem(
  * directions. Resolves with the error code if the handshake fails.
  */
 function handshakeFailure(material: TlsMaterial): Promise<string | undefined> {
-  const { servername, checkServerIdentity, ...context } = clusterTls(material);
+  const { servername, checkServerIdentity, ...context } = clusterTls({ ...material, isNode: () => true });
   const [near, far] = connectedPair();
   return new Promise<string | undefined>((resolve) => {
     const fail = (error: NodeJS.ErrnoException): void => resolve(error.code ?? error.message);

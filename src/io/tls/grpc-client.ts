@@ -4,6 +4,7 @@
  */
 import * as grpc from '@grpc/grpc-js';
 import type { SecureContext } from 'node:tls';
+import { parseEndpoint } from '../../model/endpoint.ts';
 import { openChannel } from '../channels/channel.ts';
 import type { HomeCluster } from '../channels/home-cluster.ts';
 import { THREAD } from '../platform/own-thread.ts';
@@ -26,7 +27,7 @@ export function grpcClient(
   home?: HomeCluster,
 ): grpc.Client {
   silenceGrpc();
-  const secured = connect.options();
+  const secured = connect.options(parseEndpoint(target.replace(/^dns:\/\/\//, ''))?.host);
   if (secured === undefined) return clientOf(target, grpc.credentials.createInsecure(), options, home);
   const { secureContext, checkServerIdentity } = secured;
   const credentials = grpc.credentials.createFromSecureContext(secureContext as SecureContext, {

@@ -1,6 +1,6 @@
 /**
  * Connects to cluster nodes, using TLS if this node has an identity. The peer must present a node certificate from this
- * cluster. Its address and host name are not checked, because nodes can move.
+ * cluster. Nodes do not check its address, because it can change. A client with the operator's CA does.
  */
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecured, type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
@@ -37,8 +37,11 @@ export class SecureConnect {
     return this.isSecured ? this.#identity?.material : undefined;
   }
 
-  /** Returns the options for `node:tls` and `node:http2`, or undefined if connections should not use TLS. */
-  options(): ConnectionOptions | undefined {
+  /**
+   * Returns the options for `node:tls` and `node:http2`, or undefined if connections should not use TLS. Only a node can
+   * omit the host that it connects to.
+   */
+  options(host: string = ''): ConnectionOptions | undefined {
     const material = this.isSecured ? this.#identity?.material : undefined;
     if (material === undefined) return undefined;
     const { servername, checkServerIdentity, ...context } = clusterTls(material);
@@ -48,7 +51,7 @@ export class SecureConnect {
     return {
       secureContext: this.#cachedContext.context,
       servername,
-      checkServerIdentity: (host, certificate) => {
+      checkServerIdentity: (_fixedName, certificate) => {
         if (clientHost !== undefined && isValidForHost(certificate.raw, clientHost)) return undefined;
         // A client that is not a node does not know the members or the removed nodes.
         const owner = this.#identity?.identify?.(certificate);
@@ -64,7 +67,7 @@ export class SecureConnect {
    * such as `h2` for HTTP/2.
    */
   socket({ host, port }: Endpoint, protocol: string): Socket {
-    const secured = this.options();
+    const secured = this.options(host);
     if (secured === undefined) return connect({ host, port, noDelay: true });
     const socket = connectSecured({ ...secured, host, port, ALPNProtocols: [protocol] }).setNoDelay();
     socket.cork();

@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { ConnectionOptions, PeerCertificate } from 'node:tls';
 import { identityIn } from './secure-names.ts';
-import type { TlsMaterial } from './tls-identity.ts';
+import type { TlsIdentity, TlsMaterial } from './tls-identity.ts';
 import { trustAnchors } from './trust-anchors.ts';
 import { isValidForHost, meetsPeerRules } from './node-certificates.ts';
 
@@ -20,16 +20,21 @@ export type ClientMaterial = Pick<TlsMaterial, 'authorities'> &
   Partial<TlsMaterial> & {
     /**
      * With your own CA, the DNS name or IP address that a node's certificate must be valid for, or a list from which it
-     * needs one. Default: none, so any server certificate from the CA is accepted.
+     * needs one. Default: the host that the client connects to.
      */
     readonly serverName?: string | readonly string[] | undefined;
     /** The same as `serverName`, as `node:tls` spells it. Default: none. If both are set, `serverName` applies. */
     readonly servername?: string | readonly string[] | undefined;
+    /**
+     * Replaces the check of the name in a node, which knows its members' certificates.
+     * @internal
+     */
+    readonly isNode?: (certificate: PeerCertificate) => boolean;
   };
 
 /**
- * TLS options that work for both servers and clients. Each side uses only the fields that it needs. Clients accept any
- * node in the cluster, regardless of its address.
+ * TLS options that work for both servers and clients. Each side uses only the fields that it needs. Clients accept only
+ * the cluster's nodes.
  */
 export interface ClusterTls
   extends Required<Pick<ConnectionOptions, 'minVersion' | 'servername' | 'checkServerIdentity'>> {
@@ -39,6 +44,7 @@ export interface ClusterTls
   readonly key?: string;
 }
 
+/** With the operator's CA, `checkServerIdentity` needs the host that was dialed, which is not `servername`. */
 export function clusterTls(material: ClientMaterial): ClusterTls {
   const { certificate: cert, key, authorities } = material;
   return {
@@ -47,8 +53,8 @@ export function clusterTls(material: ClientMaterial): ClusterTls {
     ca: trustAnchors(authorities),
     minVersion: 'TLSv1.3',
     servername: SERVER_NAME,
-    checkServerIdentity: (_host, certificate) =>
-      isNodeCertificate(certificate, material) ? serverNameError(certificate, material) : notNodeError(),
+    checkServerIdentity: (host, certificate) =>
+      isNodeCertificate(certificate, material) ? serverNameError(certificate, material, host) : notNodeError(),
   };
 }
 
@@ -59,18 +65,42 @@ function isNodeCertificate(certificate: PeerCertificate, { domain, peerRules, fo
   return forClients !== undefined && new X509Certificate(forClients.certificate).raw.equals(certificate.raw);
 }
 
+/** The operator's CA may also sign other servers' certificates, unlike the cluster's own CA. */
 export function serverNameError(
-  { raw, subjectaltname }: PeerCertificate,
-  { domain, serverName, servername }: Partial<ClientMaterial>,
+  certificate: PeerCertificate,
+  material: Partial<ClientMaterial>,
+  host: string,
 ): Error | undefined {
-  // The result of `clusterTls` has a fixed `servername`, which is not a name to check, and may have been spread here.
-  const wanted = serverName ?? (servername === SERVER_NAME ? undefined : servername);
-  if (domain !== undefined || wanted === undefined) return undefined;
-  const names = [wanted].flat();
+  const { raw, subjectaltname } = certificate;
+  if (material.domain !== undefined) return undefined;
+  if (material.isNode !== undefined) return material.isNode(certificate) ? undefined : notNodeError();
+  const names = [serverNameOf(material) ?? host].flat();
   if (names.some((name) => isValidForHost(raw, name))) return undefined;
   return new Error(
-    `the server's certificate is for ${subjectaltname ?? 'no host name'}, not for ${names.join(' or ')}`,
+    `the server's certificate is for ${subjectaltname ?? 'no host name'}, not for ${names.join(' or ')}: if the ` +
+      "server is a node, set the server name (--server-name or serverName) to a name in the nodes' certificates",
   );
+}
+
+/** The result of `clusterTls` has a fixed `servername`, which is not a name to check, and may have been spread here. */
+function serverNameOf({ serverName, servername }: Partial<ClientMaterial>): ClientMaterial['serverName'] {
+  return serverName ?? (servername === SERVER_NAME ? undefined : servername);
+}
+
+/**
+ * Without a server name, accepts a certificate for any of these hosts. A client that was given the name `shop.example`
+ * can then reach the other nodes with that name, at the addresses that it learns from the cluster.
+ */
+export function withHosts<Material extends ClientMaterial>(material: Material, hosts: readonly string[]): Material {
+  const verifiesHost = material.domain === undefined && serverNameOf(material) === undefined;
+  return verifiesHost ? { ...material, serverName: [...new Set(hosts)] } : material;
+}
+
+/** Returns a node's credentials for calls to other nodes, whose certificates need not contain their addresses. */
+export function nodeCredentials(identity: Pick<TlsIdentity, 'material' | 'identify'>): ClientMaterial {
+  const { material } = identity;
+  if (material.domain !== undefined) return material;
+  return { ...material, isNode: (certificate) => identity.identify(certificate).identity?.kind === 'node' };
 }
 
 export function notNodeError(): Error {

@@ -12,6 +12,7 @@ import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { NodeRole, NodeState } from '../../model/node/node-state.ts';
 import type { MemberView, NodeView } from '../../model/node/node-view.ts';
 import type { Ownership } from '../../model/shards/shard-map.ts';
+import { withoutSecrets, withSecrets } from '../../config/public-config.ts';
 import { withLiveOptions } from '../../config/live-options.ts';
 import { type ReloadReport, reloadLines } from '../../model/node/reload-report.ts';
 import { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../config/node-config.ts';
@@ -30,7 +31,7 @@ import { NodeGossip } from './node-gossip.ts';
 import { HOOKS, NODE_ARGUMENTS } from './node-arguments.ts';
 import { type ReadyOptions, whenReady } from './node-ready.ts';
 import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from '../node-runner.ts';
-import { type ClusterTls, clusterTls } from '../../io/tls/secure-options.ts';
+import { type ClusterTls, type ClientMaterial, clusterTls, nodeCredentials } from '../../io/tls/secure-options.ts';
 import { type AnyLogger, LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
@@ -258,9 +259,12 @@ export class FunkNode implements AsyncDisposable {
     await this.stop();
   }
 
-  /** All settings, including defaults. After `start`, they include the address that the node currently uses. */
+  /**
+   * All settings, including defaults. After `start`, they include the address that the node currently uses. Secrets and
+   * keys are shown as `(hidden)`.
+   */
   get config(): NodeConfig {
-    return this.#config;
+    return withoutSecrets(this.#config);
   }
 
   /** This node's data directory. It is undefined for in-memory storage and before `start`. */
@@ -277,8 +281,13 @@ export class FunkNode implements AsyncDisposable {
    * `router.keepCertificateCurrent`. It is undefined before `start`, and if the cluster is not secured.
    */
   get tls(): ClusterTls | undefined {
-    const material = this.#runner?.material;
-    return material && clusterTls(material);
+    const credentials = this.#credentials;
+    return credentials && clusterTls(credentials);
+  }
+
+  get #credentials(): ClientMaterial | undefined {
+    const identity = this.#runner?.material && this.#runner.identity;
+    return identity && nodeCredentials(identity);
   }
 
   /**
@@ -464,7 +473,7 @@ export class FunkNode implements AsyncDisposable {
     // The module is loaded lazily because the watch needs gRPC, which the application's thread would not load
     // otherwise.
     const { createNodeReader: readerOfNode } = await import('./node-reader.ts');
-    return readerOfNode(handle, () => this.#runner?.material);
+    return readerOfNode(handle, () => this.#credentials);
   }
 
   /**
@@ -660,7 +669,7 @@ export class FunkNode implements AsyncDisposable {
 /** Options that have an `endpoints` by mistake must not pass for a resolved configuration, which is not checked. */
 function toConfig(settings: NodeOptions | NodeConfig): NodeConfig {
   const isResolved = 'endpoints' in settings && isObject(settings.interface);
-  return isResolved ? settings : resolveNodeConfig(settings as NodeOptions);
+  return isResolved ? withSecrets(settings) : resolveNodeConfig(settings as NodeOptions);
 }
 
 /** Wraps a logger, so that its own errors become process warnings. */

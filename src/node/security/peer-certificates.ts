@@ -59,7 +59,13 @@ type Verdict = 'trusted' | 'unreachable' | { readonly issuer: string; readonly c
 /** Completes a TLS handshake without sending any data. */
 function verify({ host, port }: Endpoint, { authorities }: TlsMaterial, signal: AbortSignal): Promise<Verdict> {
   return new Promise((resolve) => {
-    const options = { ...clusterTls({ authorities }), host, port, ALPNProtocols: ['h2'], rejectUnauthorized: false };
+    const options = {
+      ...clusterTls({ authorities, isNode: () => true }),
+      host,
+      port,
+      ALPNProtocols: ['h2'],
+      rejectUnauthorized: false,
+    };
     const socket = connect(options, () => {
       const issuer = socket.getPeerX509Certificate()?.issuer?.replaceAll('\n', ', ') ?? 'an unnamed CA';
       resolve(socket.authorized ? 'trusted' : { issuer, code: String(socket.authorizationError) });

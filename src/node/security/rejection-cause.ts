@@ -52,7 +52,8 @@ function rotationMessage(at: Endpoint): string {
 async function refusalAt(at: Endpoint, credentials: TlsMaterial, signal: AbortSignal): Promise<string | undefined> {
   const { connectManagement } = await import('../../client/client.ts');
   try {
-    using client = await connectManagement(at, { credentials, signal });
+    // The request contains no secret, and the response is only logged.
+    using client = await connectManagement(at, { credentials: { ...credentials, isNode: () => true }, signal });
     await client.status({ signal });
   } catch (error) {
     signal.throwIfAborted();

@@ -1,4 +1,6 @@
 /** Specifies where the store is and how to connect to it. */
+import { existsSync } from 'node:fs';
+import { mayContainSecret } from '../../base/secret-text.ts';
 import { findHost } from '../../api/node-host.ts';
 import {
   callback,
@@ -12,10 +14,9 @@ import {
   text,
 } from '../../base/arguments.ts';
 import { FunkError } from '../../base/errors.ts';
-import { CREDENTIALS } from '../../client/client-arguments.ts';
+import { optionsWithCredentials, password } from '../../client/client-arguments.ts';
 import type { ClusterCredentials } from '../../client/client-options.ts';
 import { defaultCredentials } from '../../client/secret-credentials.ts';
-import { optionFields } from '../../io/option-fields.ts';
 import { type LocalProcesses, localProcesses } from '../../io/platform/local-processes.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { EtcdCertificateFiles } from '../../io/etcd-client/etcd-certificates.ts';
@@ -63,16 +64,18 @@ const CLIENT_PORT = 2379;
 /** Reading a node's view blocks until its thread responds, which is too slow for thousands of scheduled runs. */
 const HOST_VALID_MS = 1_000;
 
-const address: Check = optionFields({
-  endpoints: listOf(text),
-  caFile: optional(text),
-  certFile: optional(text),
-  keyFile: optional(text),
-  onReloadFailed: optional(callback),
-  user: optional(text),
-  password: optional(text),
-  credentials: optional(CREDENTIALS),
-});
+const address: Check = optionsWithCredentials(
+  {
+    endpoints: listOf(text),
+    caFile: optional(text),
+    certFile: optional(text),
+    keyFile: optional(text),
+    onReloadFailed: optional(callback),
+    user: optional(text),
+    password: optional(password),
+  },
+  ['caFile', 'certFile', 'keyFile', 'user'],
+);
 const isNode = (value: unknown): value is NodeWithClients => isObject(value) && typeof value['view'] === 'function';
 
 export const SOURCE: Check = either(
@@ -127,14 +130,21 @@ export function localProcessesFor(source: StoreSource): LocalProcesses | undefin
 
 function resolveAddress(given: StoreAddress): ResolvedSource {
   if (given.endpoints.length === 0) throw new InvalidArgumentError('at least one endpoint is required');
-  const { credentials, caFile, certFile } = given;
+  const { credentials, caFile, certFile, keyFile } = given;
+  if ((certFile === undefined) !== (keyFile === undefined))
+    throw new InvalidArgumentError('pass both certFile and keyFile, or neither');
+  // The errors for a file that cannot be opened quote its path.
+  if ([caFile, certFile, keyFile].some((path) => path !== undefined && mayContainSecret(path) && !existsSync(path)))
+    throw new InvalidArgumentError('caFile, certFile and keyFile must be the paths of files, not their contents');
   const hasFiles = caFile !== undefined || certFile !== undefined;
   const hasCas = credentials !== undefined && credentials.authorities.length > 0;
   if (hasFiles && hasCas) throw new InvalidArgumentError('pass credentials or certificate files, not both');
   const endpoints = given.endpoints.map((endpoint) => toEndpointUrl(endpoint, hasFiles || hasCas));
   const plain = endpoints.find((endpoint) => endpoint.startsWith('http:'));
-  if (hasCas && plain !== undefined)
-    throw new InvalidArgumentError(`${plain} does not use TLS, which the credentials require: remove "http://"`);
+  if ((hasCas || hasFiles) && plain !== undefined)
+    throw new InvalidArgumentError(
+      `${plain} does not use TLS, which the ${hasCas ? 'credentials' : 'certificate files'} require: remove "http://"`,
+    );
   return { ...credentials?.login, ...given, endpoints };
 }
 

@@ -175,7 +175,7 @@ async function addTls(): Promise<void> {
       document.deleteIn([...container, 'env', 0]);
       append([...pod, 'volumes'], { name: 'tls', secret: { secretName: 'membership-tls' } });
       append([...container, 'volumeMounts'], TLS_MOUNT);
-      append([...container, 'env'], ...variables);
+      append([...container, 'env'], ...variables, { name: code('FUNKCTL_SERVER_NAME'), value: 'membership' });
       if (kind === 'CronJob') continue;
       append([...container, 'args'], ...flags);
       append([...container, 'env'], gossipKey);

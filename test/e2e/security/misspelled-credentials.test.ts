@@ -42,7 +42,7 @@ it('clients check `servername`, and reject other spellings', { skip: skipWithout
     // A reader keeps retrying, and reports the cause in a warning.
     const failure = name === 'reader' ? /TimeoutError/ : /DNS:localhost, not for shop\.example/;
     await assert.rejects(use({ ...cluster.root, servername: 'shop.example' }), failure, name);
-    await assert.rejects(use({ ...cluster.root, servername: '' }), /servername must be a DNS name/, name);
+    await assert.rejects(use({ ...cluster.root, servername: '' }), /servername is empty/, name);
   });
   await Promise.all(checks);
 });
