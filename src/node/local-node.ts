@@ -14,7 +14,9 @@ import type { HttpServer } from '../servers/metrics/http-server.ts';
 import type { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import { ContainedFailures } from '../model/node/contained-failures.ts';
 import { type Endpoint, isLoopback } from '../model/endpoint.ts';
-import { EXIT_NOT_REPLACED } from '../model/node/exit-codes.ts';
+import { EXIT_NOT_REPLACED, EXIT_UNSECURED } from '../model/node/exit-codes.ts';
+import { hasSecuredMark } from '../model/security/secured-mark.ts';
+import { refuseSecuredData, SECURED_DATA_PROBLEM } from './security/secured-data.ts';
 import { type Boot, isAttachedBoot, type NodeId } from '../model/ids.ts';
 import type { History } from '../model/ports/history.ts';
 import type { ReleaseCall } from '../model/ports/shard-hooks.ts';
@@ -299,6 +301,8 @@ export class LocalNode implements NodeRunner {
     const times = snapshot?.before.times;
     const tags = ownTags(config, endpoints, secured?.trustTags);
     await loop.take({ kind: 'start', tags, endpoints, ...(times && { times }) });
+    // The snapshot is now loaded, and the node has not contacted any other node yet.
+    if (secured === undefined) refuseSecuredData(cluster.auth);
     const named = config.join.length > 0 ? {} : { named: [] };
     if (remembered.length > 0) handle.discovered({ gossip: remembered, searched: false, ...named });
     if (config.join.length > 0) {
@@ -413,6 +417,9 @@ export class LocalNode implements NodeRunner {
     this.#handle = new LocalNodeHandle(loop, clock, io, this.#hooks.ownerships);
     this.#store = new LocalStoreAccess(loop, this.#secured === undefined || this.#config.kind === 'voter');
     this.#secured?.followCluster(this.#handle, loop, this.#store);
+    // The mark can be in a part of the log that is applied only after the start.
+    if (this.#secured === undefined)
+      loop.onAuthChange(() => hasSecuredMark(cluster.auth) && this.#fail(SECURED_DATA_PROBLEM, EXIT_UNSECURED));
     const handle = this.#handle.forServers(this.#failures.reporter('other'));
     this.#loop = loop;
     this.#currentStorage.watch({

@@ -38,7 +38,6 @@ export function createUserAccess(
   const { identity, logger, handle, history, onConfirmed, protectedMode, closers } = parts;
   const clock = new SystemClock();
   const wall = (): number => clock.wall();
-  if (identity === undefined) warnOfLostIdentity(store, logger);
   const audit = new AuditLog({
     file,
     logger,
@@ -70,25 +69,6 @@ export function createUserAccess(
   store.onAuthChange(() => access.onLeaderKnown());
   handle.subscribe((event) => event.kind === 'leaderChanged' && event.leader !== undefined && access.onLeaderKnown());
   return access;
-}
-
-/**
- * Warns if the data belongs to a secured cluster but the `tls/` directory is missing, as after restoring a backup. No
- * user can authenticate in that case.
- */
-function warnOfLostIdentity(store: LocalStoreAccess, logger: Logger): void {
-  const check = (): void => {
-    const { isEnabled, users } = store.auth;
-    if (!isEnabled || users.some(({ passwordHash }) => passwordHash !== '')) return;
-    unsubscribe();
-    const text =
-      'this data belongs to a secured cluster, but the certificates are missing, so no one can ' +
-      "log in: set the cluster's secret, restore this node's tls/ directory to its data directory, or start it with " +
-      '--secure, which creates new certificates for the whole cluster';
-    logger.log('warn', 'security', { text });
-  };
-  const unsubscribe = store.onAuthChange(check);
-  check();
 }
 
 /** Persists whether authentication is enforced, using a file that exists only while it is. */

@@ -31,6 +31,7 @@ import {
   writeToken,
 } from '../../wire/kv/auth-change.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
+import { hasSecuredMark } from '../../model/security/secured-mark.ts';
 
 /**
  * The first byte of a store image that contains users and roles. The auth state comes first, followed by the rest of
@@ -75,10 +76,12 @@ export class Auth {
     return this.#revision > FIRST_REVISION;
   }
 
-  /** Whether it has nothing but the `root` user without a password, which a secured cluster creates automatically. */
+  /** Whether it has only what a secured cluster creates automatically: its mark, and `root` without a password. */
   get hasOnlyRoot(): boolean {
-    const hasOthers = this.#users.size + this.#roles.size + this.#tokens.size + this.#shutOut.length > 1;
-    return !hasOthers && this.#caRotation === undefined && this.#users.get(ROOT)?.passwordHash === '';
+    const marks = hasSecuredMark({ shutOut: this.#shutOut }) ? 1 : 0;
+    const roots = this.#users.get(ROOT)?.passwordHash === '' ? 1 : 0;
+    const records = this.#users.size + this.#roles.size + this.#tokens.size + this.#shutOut.length;
+    return records > 0 && records === marks + roots && this.#caRotation === undefined;
   }
 
   /** The checksum of the whole auth state. */

@@ -16,3 +16,5 @@ export const EXIT_NOT_REPLACED = 75;
 export function isOutOfDescriptors(errno: unknown): boolean {
   return errno === 'EMFILE' || errno === 'ENFILE';
 }
+/** The node has found that its data belongs to a secured cluster. The code is the same as for invalid settings. */
+export const EXIT_UNSECURED = 78;

@@ -109,7 +109,7 @@ export class NodeRevocation implements MembershipChanges {
     // `force-new-cluster` excludes the members of the previous cluster, which keep their certificates.
     const clusterId = members.find(({ name }) => name === id)?.tags.get(TAG_CLUSTER_ID);
     const removed = members.filter((one) => one.tags.get(TAG_CLUSTER_ID) === clusterId && this.#isRemoved(one));
-    if (removed.length + auth.shutOut.length === 0) return [];
+    if (removed.length + storedRevocations(auth.shutOut).length === 0) return [];
     const plans = this.#plans(auth);
     // Pruning comes first, because it makes space in a full store.
     return [...plans.maintain(), ...removed.flatMap((one) => plans.complete(this.#holder(one)))].slice(0, STEPS_MAX);

@@ -37,6 +37,8 @@ import { type ClusterId, type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { Configuration } from '../../model/cluster/log.ts';
 import { formatDuration } from '../../model/text/durations.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { clusterOfSavedList } from './revocation-list.ts';
+import { SECURED_DATA_PROBLEM } from './secured-data.ts';
 import { saveRound, readSavedRound, laterRound } from './secure-rounds.ts';
 
 const GOSSIP_KEY_BYTES = 32;
@@ -151,6 +153,7 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   }
   if (token !== undefined) return await join(start, directory, token);
   if (!config.secure) {
+    if (hasRunSecured(start)) throw new ConfigError([SECURED_DATA_PROBLEM]);
     if (config.httpsUrl !== undefined)
       throw new ConfigError([
         `the listen URL ${config.httpsUrl} requires TLS, but this node has no certificate: ` +
@@ -189,6 +192,12 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     await checkNoSecuredSibling(config, siblings);
     return create();
   });
+}
+
+/** A node can still return to plaintext while its running cluster is being secured. */
+function hasRunSecured({ dataDir, clusterId }: SecurityStart): boolean {
+  if (dataDir === undefined || clusterId === undefined) return false;
+  return clusterOfSavedList(dataDir) === clusterId && (readSavedRound(dataDir) ?? 'refused') === 'refused';
 }
 
 /**
@@ -318,7 +327,8 @@ async function fetchSecuringRound(start: SecurityStart, material: TlsMaterial): 
   const configured = (await addressesOf(config, false, start.signal)).endpoints;
   const requests = [...configured, ...start.peers].slice(0, QUERIED_NODES_MAX).map(async (at) => {
     const client = await connectManagement(at, {
-      credentials: material,
+      // The members' names are not known yet. The request contains no secret, and a response can only end plaintext.
+      credentials: { ...material, isNode: () => true },
       timeoutMs: QUERY_TIMEOUT_MS,
       signal: start.signal,
     });

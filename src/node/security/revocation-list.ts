@@ -25,6 +25,15 @@ interface Saved {
 
 const NOTHING_SAVED: Saved = { shutOut: [], validAt: 0 };
 
+/** Returns the cluster in which the node last ran with a certificate, if it has. */
+export function clusterOfSavedList(dataDir: string): string | undefined {
+  try {
+    return (JSON.parse(readFileSync(join(dataDir, FILE), 'utf8')) as Saved).clusterId;
+  } catch {
+    return undefined;
+  }
+}
+
 export class RevocationList {
   readonly #identity: CurrentIdentity;
   readonly #path: string | undefined;

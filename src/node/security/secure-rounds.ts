@@ -76,6 +76,12 @@ export class SecureRounds implements Securing, Disposable {
     this.#check();
   }
 
+  /** Skips the remaining rounds, because the data has turned out to belong to a cluster that is already secured. */
+  skipToEnd(): void {
+    if (this.#node !== undefined && !this.#isAdvancing && this.#options.identity.plain !== 'refused')
+      void this.#enter(this.#node, 'refused');
+  }
+
   async finish(signal: AbortSignal): Promise<void> {
     const { notReady } = this;
     if (notReady === undefined) throw new RefusedError(this.#describeLastRound());

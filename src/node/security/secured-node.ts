@@ -32,6 +32,8 @@ import type { AuthView } from '../../model/security/auth.ts';
 import { TAG_CLUSTER_ID, TAG_PLAIN } from '../../model/gossip/tags.ts';
 import { certificateTags } from '../own-tags.ts';
 import { NodeRevocation } from './node-revocation.ts';
+import { securedDataMarker } from './secured-data.ts';
+import { hasSecuredMark } from '../../model/security/secured-mark.ts';
 import { RevocationList } from './revocation-list.ts';
 
 /** The interval at which the leader updates the revocation records. */
@@ -61,6 +63,7 @@ export class SecuredNode implements AsyncDisposable {
   #follower: CaFollower | undefined;
   #endPeerCheck: () => void = () => undefined;
   #foreign: ForeignClusters | undefined;
+  #followMark: () => void = () => undefined;
   #endSecuring: () => void = () => undefined;
   #revocationCheck: NodeJS.Timeout | undefined;
   /** Publishes the tags for the current certificate. It does nothing until the node has joined gossip. */
@@ -124,6 +127,12 @@ export class SecuredNode implements AsyncDisposable {
     });
     handle.wrapMembershipChanges(revocation);
     store.onAuthChange(() => this.#revoked.onApplied(store.auth));
+    const mark = securedDataMarker(handle, store, identity);
+    this.#followMark = () => {
+      if (hasSecuredMark(store.auth)) this.#rounds.skipToEnd();
+      // A standalone etcd has the data, and cannot store the mark.
+      else if (this.config.etcd === undefined) mark();
+    };
     let isScheduled = false;
     const updateMembers = contained(loop.reportFailure.bind(loop), 'updating the known certificates', () => {
       isScheduled = false;
@@ -141,6 +150,7 @@ export class SecuredNode implements AsyncDisposable {
       // No event reports that a member that has left gossip has also left the Raft group.
       updateMembers();
       this.#announce();
+      this.#followMark();
       revocation.update().catch((error: unknown) => {
         this.#logger.log('warn', 'security', { text: `failed to update the revocation records: ${String(error)}` });
       });
@@ -206,6 +216,7 @@ export class SecuredNode implements AsyncDisposable {
     follow();
     identity.onChange(() => {
       follow();
+      this.#followMark();
       access.recheck();
     });
     // The components below publish tags that callers of the handle cannot set.
@@ -226,6 +237,7 @@ export class SecuredNode implements AsyncDisposable {
     });
     this.#foreign = new ForeignClusters({ ...parts, identity });
     const store = new LocalStoreAccess(loop);
+    this.#followMark();
     // User-supplied certificates are renewed by another program.
     if (own === undefined) this.#renewal = new CertificateRenewal({ ...parts, config, lifetimeMs: this.#lifetimeMs });
     else this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
@@ -274,6 +286,7 @@ export class SecuredNode implements AsyncDisposable {
       return;
     }
     this.onConfirmed(auth, store.auth);
+    this.#followMark();
     const { identity } = this;
     const { removed } = identity.identify(parseCertificate(identity.material.certificate));
     if (this.config.kind !== 'voter' || removed !== undefined || handle.view().isRemoved === true) return;

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { appendFileSync, copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import type { ClusterCredentials } from '../../../src/client.ts';
+import { type ClusterCredentials, secretCredentials } from '../../../src/client.ts';
 import { run } from '../../compat/program-runs.ts';
 import { CA, issue, leafFor } from '../../io/tls/openssl-authority.ts';
 import { programPath, skipWithout } from '../../peers/peer.ts';
@@ -162,13 +162,11 @@ describe("the guides' procedures", { skip: skipWithout('openssl') || skipWithout
       await cluster[Symbol.asyncDispose]();
       for (const id of cluster.nodes.keys())
         rmSync(join(cluster.directory, id, 'tls'), { recursive: true, force: true });
-      cluster.security = 'no CA';
-      for (const node of cluster.nodes.values()) await cluster.start(node);
+      const secret = randomBytes(32).toString('base64');
+      for (const node of cluster.nodes.values())
+        Object.assign(node, { env: { ...node.env, FUNKNODE_SECRET: secret } }).start();
       for (const node of cluster.nodes.values()) await node.ready(WAIT_MS);
-      cluster.security = 'the built-in CA';
-      await restartEach(cluster);
-      await untilSucceeds(cluster, 'secure');
-      await untilAllWork(cluster);
+      await untilAllRespond(cluster.nodes.values(), secretCredentials(secret), 200);
       await untilAllRespond(cluster.nodes.values(), former, 401);
       assert.match(await cluster.funkctl('service', 'kv', 'get', 'kept'), /value/);
     });
