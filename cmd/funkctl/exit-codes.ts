@@ -7,6 +7,8 @@ export const EXIT_USAGE = 2;
 export const EXIT_UNREACHABLE = 3;
 /** The request timed out, so a change may or may not have taken effect. */
 export const EXIT_TIMED_OUT = 4;
+/** `node rm` has removed the node, but its machine can still access the cluster. */
+export const EXIT_KEEPS_ACCESS = 5;
 
 /**
  * The exit code for an unknown result of `funkctl check`, which follows the monitoring plugin convention: 0 OK, 1

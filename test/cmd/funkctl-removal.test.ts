@@ -36,8 +36,12 @@ it("warns about the fate of a key from the operator's CA", async () => {
       tags: new Map([...member.tags, ['fn.cn', 'workers'], ['fn.cert', keyOf(member.name)]]),
     }));
     handle.change({ members });
-    return (await runHosted(['-e', address, 'node', 'rm', 'n2'])).err;
+    const { code, err } = await runHosted(['-e', address, 'node', 'rm', 'n2']);
+    return `${code} ${err}`;
   };
-  assert.match(await removeWith(() => 'shared'), /Warning: .* keeps its access/);
-  assert.match(await removeWith((name) => name), /Warning: .* rejects it: .* pool of workers.*"funkctl node add n2"/);
+  assert.match(await removeWith(() => 'shared'), /^5 Warning: .* keeps its access/);
+  assert.match(
+    await removeWith((name) => name),
+    /^0 Warning: .* rejects it: .* pool of workers.*"funkctl node add n2"/,
+  );
 });

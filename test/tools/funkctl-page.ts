@@ -1,6 +1,13 @@
 /** Generates funkctl.md from the program's commands (`npm run docs`). A test checks that the page is up to date. */
 import { type Command, Help } from 'commander';
-import { EXIT_DONE, EXIT_REFUSED, EXIT_TIMED_OUT, EXIT_UNREACHABLE, EXIT_USAGE } from '../../cmd/funkctl/exit-codes.ts';
+import {
+  EXIT_DONE,
+  EXIT_KEEPS_ACCESS,
+  EXIT_REFUSED,
+  EXIT_TIMED_OUT,
+  EXIT_UNREACHABLE,
+  EXIT_USAGE,
+} from '../../cmd/funkctl/exit-codes.ts';
 import { program } from '../../cmd/funkctl/program.ts';
 
 const HEAD = `# funkctl
@@ -18,6 +25,7 @@ const EXIT_CODES = `## Exit codes
 | ${EXIT_USAGE} | The command line is invalid. |
 | ${EXIT_UNREACHABLE} | No node could be reached. |
 | ${EXIT_TIMED_OUT} | The request timed out, so a change may or may not have taken effect. |
+| ${EXIT_KEEPS_ACCESS} | \`node rm\` has removed the node, but its machine [keeps its access](../guides/security.md#revoking-a-nodes-access). |
 
 [\`check\`](#check) has its own exit codes.`;
 

@@ -7,13 +7,14 @@ import {
   haveSameCertificate,
 } from '../../../src/model/security/node-certificate.ts';
 import { namedKey, poolKeyAdvice, sharedCertificateText } from '../../../src/model/cluster/removal.ts';
+import { isSecretDomain } from '../../../src/model/security/identity.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import { withTarget, withVoter } from '../any-node.ts';
 import { withNode } from '../connection.ts';
 import { despiteElections, isOutcomeUnknown } from '../elections.ts';
 import { nodeResolver, resolveNode } from '../host-names.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
-import { EXIT_TIMED_OUT, ExitError, exitCodeOf } from '../exit-codes.ts';
+import { EXIT_KEEPS_ACCESS, EXIT_TIMED_OUT, ExitError, exitCodeOf } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
 
@@ -38,18 +39,27 @@ export async function addNode(argument: string, options: GlobalOptions): Promise
  */
 export async function removeNode(argument: string, options: GlobalOptions): Promise<void> {
   let removal: Removal | undefined;
-  const { node, leaderId, warning } = await withVoter({ ...options, isIdempotent: true }, async (client) => {
-    removal ??= await planRemoval(client, argument);
-    return { ...removal, leaderId: await remove(client, removal) };
-  });
+  const { node, leaderId, warning, keepsAccess } = await withVoter(
+    { ...options, isIdempotent: true },
+    async (client) => {
+      removal ??= await planRemoval(client, argument);
+      return { ...removal, leaderId: await remove(client, removal) };
+    },
+  );
   if (warning !== undefined) printNotice(`Warning: ${warning}`);
-  if (options.json) return printJson({ nodeId: node, leaderId, removed: true });
-  printLine(`${namedKey(node) === undefined ? 'Node' : 'Key'} ${printable(node)} removed from cluster`);
+  if (options.json) printJson({ nodeId: node, leaderId, removed: true, ...(keepsAccess && { keepsAccess }) });
+  else printLine(`${namedKey(node) === undefined ? 'Node' : 'Key'} ${printable(node)} removed from cluster`);
+  if (keepsAccess) throw new ExitError(EXIT_KEEPS_ACCESS, '');
 }
 
-interface Removal {
+interface Revocation {
+  readonly warning?: string;
+  /** Whether the removed node's machine may still be able to access the cluster. */
+  readonly keepsAccess?: boolean;
+}
+
+interface Removal extends Revocation {
   readonly node: string;
-  readonly warning: string | undefined;
   /** Whether an earlier attempt had an unknown outcome. */
   mayBeDone: boolean;
 }
@@ -57,26 +67,39 @@ interface Removal {
 async function planRemoval(client: ManagementClient, argument: string): Promise<Removal> {
   const { members } = await client.members();
   const node = nodeResolver(members)(argument);
-  return { node, warning: certificateWarning(members, node), mayBeDone: false };
+  return { node, ...predictRevocation(members, node, client.credentials?.domain), mayBeDone: false };
 }
 
-function certificateWarning(members: readonly ClusterMember[], node: string): string | undefined {
+function predictRevocation(members: readonly ClusterMember[], node: string, domain: string | undefined): Revocation {
   const certificateOf = ({ tags }: ClusterMember): AnnouncedCertificate =>
     announcedCertificate(new Map(Object.entries(tags)));
   const own = members.filter(({ name }) => name === node).map(certificateOf)[0];
-  if (own === undefined) return undefined;
+  // A node with the secret has a voter's certificate, which announces no expiry time.
+  if (isSecretDomain(domain) && (own?.expiresAt ?? 0) === 0) {
+    const warning =
+      `the machine of the removed node ${node} keeps its access, because it has the cluster's secret or the keys ` +
+      'that are derived from it: to revoke its access, follow "Changing the secret" in docs/guides/security.md';
+    return { warning, keepsAccess: true };
+  }
+  if (own === undefined) {
+    const hasOwnCa = members.some((member) => certificateOf(member).name !== undefined);
+    const warning =
+      `the key of the removed node ${node} is unknown, so its machine keeps its access unless its certificate has the ` +
+      `common name ${node}: remove any other name from --peer-cert-allowed-cn, or rotate your CA`;
+    return hasOwnCa && namedKey(node) === undefined ? { warning, keepsAccess: true } : {};
+  }
   const others = members.filter(
     ({ name, serfState, raftState, isRemoved }) =>
       name !== node && !isRemoved && (serfState === 'alive' || serfState === 'leaving' || raftState !== ''),
   );
   const sharers = others.filter((member) => haveSameCertificate(own, certificateOf(member))).map(({ name }) => name);
-  if (sharers.length > 0) return sharedCertificateText(node, own.id ?? '', sharers);
+  if (sharers.length > 0) return { warning: sharedCertificateText(node, own.id ?? '', sharers), keepsAccess: true };
   // Only a certificate from the operator's CA has a name, and only its key can be shared.
-  if (own.name === undefined || own.id === undefined) return undefined;
-  return (
+  if (own.name === undefined || own.id === undefined) return {};
+  const warning =
     `no running member shares the key of ${node}, so the cluster now rejects it: ${poolKeyAdvice(node)}. ` +
-    'Neither is needed if the leader has logged that it only suspended the key'
-  );
+    'Neither is needed if the leader has logged that it only suspended the key';
+  return { warning };
 }
 
 async function remove(client: ManagementClient, removal: Removal): Promise<string> {

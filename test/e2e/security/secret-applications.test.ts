@@ -32,7 +32,8 @@ class Applications implements AsyncDisposable {
 
   async run(program: string, ...words: readonly string[]): Promise<string> {
     const command = this.#spawn('operator', [program, ...words], this.secret);
-    assert.equal(await command.exitCode(), 0, command.output);
+    // A removed node's machine still has the secret.
+    assert.equal(await command.exitCode(), words.includes('rm') ? 5 : 0, command.output);
     return command.out;
   }
 
