@@ -43,7 +43,7 @@ export function mayContainSecret(text: string): boolean {
 }
 
 function mayBeSecret(word: string): boolean {
-  if (word.length < KEY_LENGTH_MIN || isPath(word)) return false;
+  if (word.length < KEY_LENGTH_MIN || /[^!-~]/.test(word) || isPath(word)) return false;
   if (looksRandom(word)) return true;
   // A passphrase.
   const isLong = word.length >= SECRET_LENGTH_MIN && new Set(word).size > 2;
