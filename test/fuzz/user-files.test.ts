@@ -109,7 +109,7 @@ it('a reload accepts or rejects a file, and the node counts each rejection', asy
   await using scratch = new Scratch();
   const settings = join(scratch.directory, 'node.yaml');
   const keyring = join(scratch.directory, 'keyring.json');
-  writeFileSync(settings, '');
+  writeFileSync(settings, 'log-level: info\n');
   writeFileSync(keyring, KEYRING);
   const args = ['--bootstrap', '--config', settings, '--keyring-file', keyring];
   const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args });
