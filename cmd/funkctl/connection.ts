@@ -148,7 +148,15 @@ async function search(options: GlobalOptions, mayGuess: boolean, failures: unkno
   const logged = await connectToFirst(stored, options, failures).catch((error: unknown) => {
     throw isLeaderless(local) ? local : error;
   });
-  if (logged !== undefined) return logged;
+  if (logged !== undefined) {
+    if (mayGuess || options.clusterName !== undefined || !(await hasOtherLocalCluster())) return logged;
+    logged.close();
+    throw new ExitError(
+      EXIT_USAGE,
+      `no node is running on this machine, and your credential leads to another cluster at ${logged.address}: ` +
+        'to use that cluster, name it with --cluster-name or --endpoint',
+    );
+  }
   if (local instanceof NoCredentialError) throw local;
   if (!options.zeroconf) throw local instanceof Error ? local : noNodeError(local);
   let isAnotherMeant = stored.length > 0;
@@ -334,6 +342,13 @@ function storedEndpoints(clusterName: string | undefined): readonly string[] {
   if (clusterName === undefined && credentials.length === 1) return credentials[0]?.endpoints ?? [];
   const name = clusterName ?? DEFAULT_CLUSTER_NAME;
   return credentials.filter((one) => one.clusterName === name).flatMap(({ endpoints }) => endpoints);
+}
+
+/** A command that is meant for a stopped development cluster must not reach production instead. */
+async function hasOtherLocalCluster(): Promise<boolean> {
+  const { credentialsFor, directoriesBelow } = await import('../../src/io/offline/local-directories.ts');
+  const directories = directoriesBelow(thisHost().stateHome);
+  return directories.length > 0 && credentialsFor(directories).length === 0;
 }
 
 async function connectToFirst(

@@ -2,7 +2,7 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
@@ -94,6 +94,23 @@ describe('funkctl with a secured node', () => {
     assert.equal(node.server.stats().connectionsMalformed, connectionsMalformed, 'the node sees no attack in this');
     assert.match((await funkctl('logout')).out, /Logged out ann from cluster shop/);
     assert.equal((await funkctl('members')).code, 1);
+  });
+
+  it("does not fall back to a credential's cluster if this machine has a stopped cluster of its own", async () => {
+    await loggedIn('root');
+    const state = tempDir('funkctl-state');
+    const run = (...words: string[]): Promise<Ended> =>
+      runHosted(['--interface', '127.0.0.1', '--zeroconf=false', ...words], {
+        XDG_CONFIG_HOME: home,
+        XDG_STATE_HOME: state,
+      });
+    assert.equal((await run('token', 'list')).code, 0);
+    mkdirSync(join(state, 'funknode/dev/1'), { recursive: true });
+    const refused = await run('token', 'list');
+    assert.deepEqual([refused.code, /leads to another cluster .* --cluster-name/.test(refused.err)], [2, true]);
+    assert.equal((await run('--endpoint', node.address, 'token', 'list')).code, 0);
+    assert.equal((await run('status')).code, 0);
+    await funkctl('logout');
   });
 
   it('distinguishes an unresponsive node from one that does not use TLS, and sends nothing to either', {

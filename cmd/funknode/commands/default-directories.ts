@@ -1,7 +1,8 @@
 /** Finds the default data directories of `funknode`, which have the form `<state home>/funknode/<cluster name>/<n>`. */
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { ConfigError } from '../../../src/config/config-error.ts';
+import { directoriesBelow } from '../../../src/io/offline/local-directories.ts';
 
 export const DATA_DIRECTORY_HINT =
   'a node prints its data directory at startup, as "data"; the system service uses /var/lib/funknode/data';
@@ -20,22 +21,4 @@ export function onlyVoterDirectory(stateHome: string): string {
       ? `${base} does not contain data for a voter in a secured cluster`
       : `several voters have their data in ${base}: ${found.join(', ')}`;
   throw new ConfigError([`${what}; specify a voter's data directory: ${DATA_DIRECTORY_HINT}`]);
-}
-
-/** Returns the data directories of all clusters under `stateHome`. See also {@link onlyVoterDirectory}. */
-export function directoriesBelow(stateHome: string): readonly string[] {
-  return directoriesIn(join(stateHome, 'funknode')).flatMap(directoriesIn);
-}
-
-function directoriesIn(directory: string): readonly string[] {
-  return namesIn(directory).map((name) => join(directory, name));
-}
-
-/** Returns an empty list if the directory does not exist or is not readable by this user. */
-function namesIn(directory: string): readonly string[] {
-  try {
-    return readdirSync(directory).sort();
-  } catch {
-    return [];
-  }
 }

@@ -4,11 +4,15 @@ import { basename, dirname, join } from 'node:path';
 import { unescape as decodeName } from 'node:querystring';
 import { createInterface } from 'node:readline/promises';
 import { ConfigError } from '../../../src/config/config-error.ts';
-import { credentialsFor, groupByCluster, withStartsBlocked } from '../../../src/io/offline/local-directories.ts';
+import {
+  credentialsFor,
+  directoriesBelow,
+  groupByCluster,
+  withStartsBlocked,
+} from '../../../src/io/offline/local-directories.ts';
 import { runningProcess } from '../../../src/offline.ts';
 import { printJson, printLine, printNotice } from '../../terminal.ts';
 import { EXIT_DONE, EXIT_USAGE } from '../exit-codes.ts';
-import { directoriesBelow } from './default-directories.ts';
 
 interface LocalCluster {
   readonly name: string;

@@ -15,7 +15,7 @@ import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { runningProcess } from '../../../src/offline.ts';
 import { EXIT_DONE } from '../exit-codes.ts';
 import type { Log } from '../logging.ts';
-import { directoriesBelow } from './default-directories.ts';
+import { directoriesBelow } from '../../../src/io/offline/local-directories.ts';
 import { canSendSignals } from '../../../src/io/platform/signals.ts';
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';

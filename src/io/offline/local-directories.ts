@@ -1,4 +1,6 @@
 /** Operations on the default data directories of a cluster that runs on this machine. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { acquireChoosingLock } from '../storage/data-slots.ts';
 import { readCredentials, type StoredCredential } from '../tls/credential-file.ts';
 import { IdentityDirectory, IdentityFolderError } from '../tls/identity-directory.ts';
@@ -31,5 +33,23 @@ export async function withStartsBlocked(clusterDirectory: string, work: () => Pr
     await work();
   } finally {
     lock.release();
+  }
+}
+
+/** Returns the data directories of all clusters under `stateHome`. */
+export function directoriesBelow(stateHome: string): readonly string[] {
+  return directoriesIn(join(stateHome, 'funknode')).flatMap(directoriesIn);
+}
+
+function directoriesIn(directory: string): readonly string[] {
+  return namesIn(directory).map((name) => join(directory, name));
+}
+
+/** Returns an empty list if the directory does not exist or is not readable by this user. */
+function namesIn(directory: string): readonly string[] {
+  try {
+    return readdirSync(directory).sort();
+  } catch {
+    return [];
   }
 }
