@@ -292,6 +292,11 @@ export function tagMap(): Schema<ReadonlyMap<string, string>> {
     const keys = (Array.isArray(value) ? value : [value]).filter(isRecord).flatMap((part) => Object.keys(part));
     const ambiguous = keys.find((key) => key.includes('='));
     if (ambiguous !== undefined) return new Refusal(`the key "${ambiguous}" contains "="`);
+    // In `dn=cn=x,dc=y`, the comma can belong to the value or start another tag.
+    const texts = [value].flat().filter((part) => typeof part === 'string');
+    const unclear = texts.flatMap((text) => splitPairs(text).slice(0, -1)).find((pair) => /^[^=]+=\w+=[^=]/.test(pair));
+    if (unclear !== undefined)
+      return new Refusal(`"${unclear}" may continue after the comma: pass it last, or as a map in the settings file`);
     const pairs = pairsIn(value);
     const bad = pairs.find((pair) => !/^[^=\s]+=/.test(pair));
     if (bad !== undefined) return new Refusal(`"${bad}" is not in the form key=value`);

@@ -42,6 +42,12 @@ describe('setting sources', () => {
     });
   });
 
+  it('reject a tag whose value may continue after a comma', () => {
+    assert.throws(() => configOf({ environment: { FUNKNODE_TAGS: 'dn=cn=x,dc=y' } }), /"dn=cn=x" may continue after/);
+    const { tags } = configOf({ environment: { FUNKNODE_TAGS: 'key=YQ==,zone=a,dn=cn=x' } });
+    assert.deepEqual(Object.fromEntries(tags), { key: 'YQ==', zone: 'a', dn: 'cn=x' });
+  });
+
   it('accept every alias', () => {
     const config = configOf({
       argv: [
