@@ -122,6 +122,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/security/protected-mode',
   'e2e/security/server-name',
   'e2e/security/secret',
+  'e2e/security/fail-closed',
   'e2e/entities/entity-commands',
   'e2e/failures/lost-writes',
   'e2e/shards/shard-writers',

@@ -54,7 +54,7 @@ export const ACCESS_OPTIONS: OptionTable<AccessValues> = {
   }),
   consoleName: option(hostNames().default([]), {
     group: 'Monitoring',
-    text: 'public host name that browsers may use to open the console without TLS, such as the name of a proxy; not needed for IP addresses or private network names',
+    text: 'public host name under which the console, /metrics and /sd are served without TLS, such as the name of a proxy; not needed for IP addresses or private network names',
     expected: 'a host name without a scheme or port (such as ops.example.com), or a comma-separated list',
     valueName: 'name',
     fallback: 'none',
