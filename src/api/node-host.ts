@@ -20,6 +20,8 @@ export interface NodeHost {
   readonly taskSets: Map<string, HostedTaskSet>;
   /** The number of runs that the node's tasks have started. */
   taskRuns: number;
+  /** The runs that have outlasted `releaseTimeout` and have still not returned, by `SET/KEY`. They outlive their set. */
+  readonly hungTasks: Map<string, { readonly token: number; readonly returned: Promise<void> }>;
   /** The node's entities, by the `name` in their options. */
   readonly entityServices: Map<string, EntityService>;
   /** It is set only in a test cluster, before the application gets the node. */

@@ -28,6 +28,8 @@ export class TaskHistory {
   lastEnd: RunEnd['kind'] = 'returned';
   /** It is set while the task waits for its restart. */
   timer: Timer | undefined;
+  /** Whether the task waits for an earlier run that has its token. */
+  isBlocked = false;
   #failures = 0;
   /** The run that was recorded last. One that has stalled may not have returned yet. */
   #recorded: RunTimes | undefined;

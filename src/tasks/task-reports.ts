@@ -103,5 +103,6 @@ function statusOf(key: Key, { runner, records }: SetSnapshot): TaskStatus {
   const run = runner.runs.get(key);
   if (run !== undefined) return run.phase === 'running' ? 'running' : run.reason === 'stalled' ? 'stalled' : 'stopping';
   if (records.isPaused(key)) return 'paused';
-  return runner.histories.has(key) ? 'restarting' : 'elsewhere';
+  const history = runner.histories.get(key);
+  return history === undefined ? 'elsewhere' : history.isBlocked ? 'stalled' : 'restarting';
 }

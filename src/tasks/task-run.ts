@@ -28,6 +28,8 @@ export class TaskRun<Key extends number | string> implements StateOwner {
   progressAt: number;
   /** A run is `over` once its function has returned, or nobody waits for that any longer. */
   phase: 'running' | 'stopping' | 'over' = 'running';
+  /** Resolves once the function has returned or thrown, which can be after the run is `over`. */
+  returned: Promise<void> = Promise.resolve();
   readonly #controller: AbortController = new AbortController();
   /** Each run has its own, so that `AsyncLocalStorage.enterWith` in one task does not affect the others. */
   readonly #scope: AsyncResource = new AsyncResource('FunknodeTask');

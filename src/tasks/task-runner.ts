@@ -11,7 +11,7 @@ import type { Timer, Timers } from '../model/ports/timers.ts';
 import { type Ownership, SLOW_HOLD_MS } from '../model/shards/shard-map.ts';
 import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
 import type { StoredConfig, StoredRecords } from './stored-records.ts';
-import { type Task, TaskStoppedError, type TaskStopReason } from './task.ts';
+import { type Task, TaskStalledError, TaskStoppedError, type TaskStopReason } from './task.ts';
 import { type RunEnd, TaskHistory } from './task-history.ts';
 import { TaskKeys } from './task-keys.ts';
 import { type RunEnvironment, TaskRun } from './task-run.ts';
@@ -116,7 +116,7 @@ export class TaskRunner<Key extends number | string> {
     this.#isStopped = true;
     const over = [...this.runs.values()].map((run) => run.whenOver());
     if (over.length > 0) await settledWithin(Promise.all(over), this.#options.releaseTimeoutMs, this.#timers);
-    for (const run of this.runs.values()) this.#end(run, { kind: 'returned' });
+    for (const run of this.runs.values()) this.#giveUpOn(run);
   }
 
   #update(): void {
@@ -183,7 +183,7 @@ export class TaskRunner<Key extends number | string> {
     if (this.runs.has(key) || !this.keys.has(key) || !records.isCurrent || records.isPaused(key)) return false;
     const history = this.histories.get(key);
     const ownership = history?.timer === undefined ? this.#ownershipOf(key) : undefined;
-    if (ownership === undefined) return false;
+    if (ownership === undefined || this.#waitsForHungRun(key, ownership)) return false;
     const timers = this.#timers;
     this.#environment ??= {
       set: name,
@@ -197,7 +197,7 @@ export class TaskRunner<Key extends number | string> {
     this.runs.set(key, run);
     if (history !== undefined) history.restarts += 1;
     onCountsChange();
-    run.call(task).then(
+    run.returned = run.call(task).then(
       () => this.#end(run, { kind: 'returned' }),
       (error: unknown) => {
         this.#onError(error, key);
@@ -205,6 +205,41 @@ export class TaskRunner<Key extends number | string> {
       },
     );
     return true;
+  }
+
+  /**
+   * A run that hangs in a query can still write. A database can reject that write only if the next run has a higher
+   * token, so a run with the same token waits, and is reported as stalled.
+   */
+  #waitsForHungRun(key: Key, ownership: Ownership): boolean {
+    const { name, host } = this.#options;
+    const hung = host.hungTasks.get(`${name}/${key}`);
+    if (hung?.token !== ownership.epoch) return false;
+    const history = this.histories.get(key) ?? new TaskHistory({ ownership, config: this.#configOf(key) });
+    if (history.isBlocked) return true;
+    const error = new TaskStalledError();
+    const now = this.#timers.now();
+    history.record({ kind: 'stalled', error }, { startedAt: now, progressAt: now }, now);
+    history.isBlocked = true;
+    this.histories.set(key, history);
+    void hung.returned.then(() => {
+      if (this.histories.get(key) === history) this.histories.delete(key);
+      this.updateSoon(key);
+    });
+    this.#onError(error, key);
+    return true;
+  }
+
+  /** Lets the run's shard move, although its function has not returned. */
+  #giveUpOn(run: TaskRun<Key>): void {
+    if (run.phase === 'over') return;
+    const { hungTasks } = this.#options.host;
+    const id = `${this.#options.name}/${run.key}`;
+    const returned = run.returned.then(() => {
+      if (hungTasks.get(id)?.token === run.token) hungTasks.delete(id);
+    });
+    hungTasks.set(id, { token: run.token, returned });
+    this.#end(run, { kind: 'returned' });
   }
 
   #onError(error: unknown, key: Key): void {
@@ -273,11 +308,11 @@ export class TaskRunner<Key extends number | string> {
     host.warn(
       'tasks',
       `tasks of ${name} are still running ${slowMs / 1_000} s after their signal: ${named.join(', ')}${more}. ` +
-        `After releaseTimeout (${releaseTimeoutMs / 1_000} s), their keys start again without waiting for them. ` +
+        `After releaseTimeout (${releaseTimeoutMs / 1_000} s), their keys can move to other processes without them. ` +
         'Pass the signal to their waits and reads, and check whether their last write is stuck.',
     );
     if (!(await this.#waitInBackground(allOver, releaseTimeoutMs - slowMs)))
-      for (const run of runs) this.#end(run, { kind: 'returned' });
+      for (const run of runs) this.#giveUpOn(run);
   }
 
   #reasonToStop({ key, ownership, config }: TaskRun<Key>): TaskStopReason {

@@ -12,8 +12,8 @@ export interface TaskContext<Key extends number | string = number | string, Conf
   readonly progress: () => void;
   /**
    * The fencing token. It rises whenever the key moves to another process, also across a resize, and may stay the same
-   * when the task restarts in this one. Have your database reject a write whose token is lower than the highest that it
-   * has seen for the key.
+   * when the task restarts in this one, but runs with the same token never overlap. Have your database reject a write
+   * whose token is lower than the highest that it has seen for the key.
    */
   readonly token: number;
   /** Aborted with a {@link TaskStoppedError} when the task must finish its work and return. */
@@ -59,7 +59,7 @@ export interface TaskOptions<Key extends number | string = number | string> {
   readonly colocate?: boolean;
   /**
    * If a run neither calls `progress()` nor saves its state for this long, it is reported with a {@link TaskStalledError},
-   * aborted and restarted. The minimum is 100. Default: no limit.
+   * aborted, and restarted once it has returned. The minimum is 100. Default: no limit.
    */
   readonly stallAfterMs?: number;
 }
@@ -122,11 +122,19 @@ export class TaskStoppedError extends FunkError {
   }
 }
 
-/** Passed to `onError` for a run that has made no progress for `stallAfterMs`. */
+/**
+ * Passed to `onError` for a run that has made no progress for `stallAfterMs`, and for a task that cannot start because
+ * its previous run has not returned.
+ */
 export class TaskStalledError extends FunkError {
   readonly code = 'FUNK_TASK_STALLED';
 
-  constructor(stallAfterMs: number) {
-    super(`the task has neither called progress() nor saved its state for ${stallAfterMs / 1_000} s`);
+  constructor(stallAfterMs?: number) {
+    super(
+      stallAfterMs === undefined
+        ? 'the task cannot start, because its previous run has ignored its signal and has not returned: give its ' +
+            'queries and waits a timeout or the signal, and restart this process if the run never returns'
+        : `the task has neither called progress() nor saved its state for ${stallAfterMs / 1_000} s`,
+    );
   }
 }

@@ -263,25 +263,59 @@ describe('a task that ends', () => {
 describe('a task that ignores its signal', () => {
   const nodeOptions = { releaseTimeout: '400ms', ackTimeout: '400ms' };
 
-  it('is named, and is no longer held when its key starts again', async (t) => {
-    const warnings: string[] = [];
-    const cluster = await start(t, { size: 1, nodeOptions, setup: () => collectWarnings(warnings) });
-    const runs: TaskContext<string>[] = [];
-    const set = runTasks(cluster.leader, 'named', ['stuck'], (task) => new Promise(() => runs.push(task)));
+  for (const event of ['its key is added again', 'its set is replaced'])
+    it(`is reported, and shares its token with no other run after ${event}`, async (t) => {
+      const warnings: string[] = [];
+      const errors: unknown[] = [];
+      const cluster = await start(t, { size: 1, nodeOptions, setup: () => collectWarnings(warnings) });
+      const query = Promise.withResolvers<void>();
+      const runs: TaskContext<string>[] = [];
+      const task = (run: TaskContext<string>): Promise<void> =>
+        runs.push(run) === 1 ? query.promise : untilAborted(run.signal);
+      const declare = (): NamedTaskSet =>
+        runTasks(cluster.leader, 'named', ['stuck'], task, { onError: (error) => void errors.push(error) });
+      const observe = (): unknown[] => [
+        runs.map(({ held }) => held()),
+        cluster.leader.handle.stats().tasks?.[0]?.counts.stalled,
+      ];
+      const set = declare();
+      await cluster.advance(100);
+      if (event === 'its set is replaced') declare();
+      else {
+        set.setKeys([]);
+        await sleep(0);
+        set.setKeys(['stuck']);
+      }
+      await cluster.advance(300);
+      assert.deepEqual(observe(), [[true], 0]);
+      await cluster.advance(3_000);
+      assert.deepEqual(observe(), [[false], 1]);
+      assert.match(warnings.join('\n'), /^tasks of named are still running 0.2 s after their signal: "stuck"\.[^\n]*$/);
+      assert.match(errors.join('\n'), /^TaskStalledError: the task cannot start, because its previous run[^\n]*$/);
+      query.resolve();
+      await cluster.advance(1_500);
+      assert.deepEqual(observe(), [[false, true], 0]);
+    });
+
+  it('does not keep its key from returning with a higher token', async (t) => {
+    const tokens: number[] = [];
+    const cluster = await start(t, {
+      size: 2,
+      nodeOptions,
+      setup: (node) =>
+        void runTasks(node, 'relay', 1, ({ token, signal }) =>
+          tokens.push(token) === 1 ? new Promise(() => undefined) : untilAborted(signal),
+        ),
+    });
     await cluster.advance(100);
-    set.setKeys([]);
-    await sleep(0);
-    set.setKeys(['stuck']);
-    await cluster.advance(300);
-    assert.deepEqual([runs.length, runs[0]?.held()], [1, true]);
-    await cluster.advance(200);
-    assert.deepEqual(
-      runs.map(({ held }) => held()),
-      [false, true],
-    );
-    assert.match(warnings.join('\n'), /^tasks of named are still running 0.2 s after their signal: "stuck"\.[^\n]*$/);
-    await cluster.leader.stop();
-    assert.equal(runs[1]?.held(), false);
+    const [first] = tokens;
+    for (const node of [...cluster.nodes, ...cluster.nodes]) {
+      await node.handle.drain();
+      await cluster.advance(1_000);
+      assert.equal(cluster.nodes.find((one) => one !== node)?.handle.stats().tasks?.[0]?.counts.running, 1);
+      await node.handle.undrain();
+    }
+    assert.ok(tokens.slice(1).every((token) => token > (first as number)));
   });
 
   it('is no longer held when its key starts on another node', async (t) => {

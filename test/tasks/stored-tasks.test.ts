@@ -257,7 +257,7 @@ describe('operating tasks', () => {
     const events: string[] = [];
     const task = async ({ key, signal, progress, state }: TaskContext<number>): Promise<void> => {
       events.push(`start ${key}`);
-      if (key === 2) await new Promise(() => undefined);
+      if (key === 2) await untilAborted(signal);
       if (key === 3) throw new Error('broken');
       while (!signal.aborted) {
         await new Promise<void>((resolve) => node.handle.timers?.after(2_000, resolve));

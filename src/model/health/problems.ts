@@ -476,7 +476,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'warning',
     check: 'jobs',
     summary: `Tasks of ${SUBJECT} have stalled`,
-    advice: 'They made no progress for stallAfterMs. To list them',
+    advice: 'They made no progress for stallAfterMs, or ignore their signal. To list them',
     command: `funkctl tasks ls --failing ${SUBJECT}`,
     alertPer: 'set',
     causes: NO_WRITES,

@@ -119,6 +119,7 @@ export class FunkNode implements AsyncDisposable {
     parts: this.#parts.all,
     taskSets: new Map(),
     taskRuns: 0,
+    hungTasks: new Map(),
     entityServices: new Map(),
     handle: () => this.#runner?.handle,
     ownerships: () => this.#ownerships,
