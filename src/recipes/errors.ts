@@ -39,8 +39,8 @@ export class ResultNotStoredError extends FunkError {
 }
 
 /**
- * A dead letter was not retried, because a waiting, delayed or active item has its ID. Retry it when that item has
- * finished, or remove one of them.
+ * An item was not put into a queue, or a dead letter was not retried, because a waiting, delayed or active item has its
+ * ID. Try again when that item has finished, remove it, or use a new ID.
  */
 export class IdInUseError extends FunkError {
   readonly code = 'FUNK_ID_IN_USE';

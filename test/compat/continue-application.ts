@@ -175,9 +175,10 @@ async function continueQueue(
 async function continueReminders({ findings, what }: Check, shared: recipes.Coordination): Promise<void> {
   const queue = shared.queue('reminders');
   for (const id of ['waiting/1', 'delayed/1 🔑']) {
-    await queue.put('a duplicate', { id });
-    await queue.put('a delayed duplicate', { id, delayMs: 1 });
+    await queue.add('a duplicate', { id });
+    await queue.add('a delayed duplicate', { id, delayMs: 1 });
   }
+  await queue.put('in two hours', { id: 'delayed/1 🔑', delayMs: 1 });
   await queue.put('the ID of a completed item', { id: 'done/1' });
   const items = await consume(queue, 4);
   findings.same(

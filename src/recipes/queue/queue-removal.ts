@@ -65,14 +65,19 @@ async function planRemoval({ store }: Context, keys: QueueKeys, id: string): Pro
   return { compares: [unchanged(found.key, found.modRevision)], operations };
 }
 
-/** Returns the key that holds a delayed item's value, if it still exists. */
-async function findTimers(store: Context['store'], keys: QueueKeys, delayed: KeyValue): Promise<string[]> {
+/** Returns the key that holds a delayed item's value, if it exists now or at the given revision. */
+export async function findTimers(
+  store: Context['store'],
+  keys: QueueKeys,
+  delayed: KeyValue,
+  at: { readonly revision?: Revision } = {},
+): Promise<string[]> {
   const id = itemIdFromKey(delayed, keys.delayed);
   if (delayed.value.length > 0) return [timerKey(keys, Number(decodeText(delayed.value)), id)];
   // Version 0.4.0 does not record the due time, but creates both keys in one write.
   const { createRevision } = delayed;
   const sameWrite = { minCreateRevision: createRevision, maxCreateRevision: createRevision, keysOnly: true };
-  const { kvs } = await store.read(reading({ prefix: keys.timers }, sameWrite));
+  const { kvs } = await store.read(reading({ prefix: keys.timers }, { ...sameWrite, ...at }));
   return kvs.map(({ key }) => decodeText(key)).filter((key) => parseTimerKey(keys, key).id === id);
 }
 

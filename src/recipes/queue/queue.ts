@@ -32,9 +32,10 @@ import { retryDuringOutage } from '../store/outage-retry.ts';
 import { type DeadLetter, listDeadLetters, removeDeadLetter, retryDeadLetter, setAside } from './dead-letters.ts';
 import type { ItemAttempt, QueueSettings } from './queue-delivery.ts';
 import { QueueDispatcher } from './queue-dispatcher.ts';
+import { checkDuplicate } from './queue-duplicates.ts';
 import { QueueItem } from './queue-item.ts';
 import { queueKeys } from './queue-keys.ts';
-import { type Addition, QueueProducer } from './queue-producer.ts';
+import { type Addition, type NewItem, QueueProducer } from './queue-producer.ts';
 import { clearQueue, removeItem } from './queue-removal.ts';
 import { type QueueJob, QueueWorker, type WorkOptions } from './queue-worker.ts';
 import type { RetryOptions } from '../retry-policy.ts';
@@ -74,7 +75,7 @@ const PUT_CHECKS: ArgumentChecks = {
 
 export interface QueuePutOptions {
   /**
-   * The item's ID, of at most 256 characters. The call has no effect if a waiting, delayed or active item has this ID.
+   * The item's ID, of at most 256 characters. Nothing is added while a waiting, delayed or active item has this ID.
    * A failed item with this ID is kept, and does not prevent the new one. Default: a new unique ID.
    */
   readonly id?: string;
@@ -171,17 +172,25 @@ export class Queue implements AsyncIterable<QueueItem> {
     this.#settings = { ...delay, name, keys: queueKeys(context, name), maxAttempts, report, reportStall };
   }
 
-  /** Adds an item to the back of the queue. To learn its ID, or whether it was a duplicate, use {@link add}. */
+  /**
+   * Adds an item to the back of the queue. Repeating a call with the same `id` and value has no effect until that item
+   * has finished.
+   * @throws {IdInUseError} if an unfinished item has this ID and another value, or if the new item is delayed and the
+   * one with its ID has already started.
+   */
   async put(value: KvBytes, options?: QueuePutOptions): Promise<void> {
-    const id = options?.id ?? this.#context.newId();
-    if ((await this.#write(id, value, options)).added === false)
-      DISPATCHERS.find(this.#context, this.name)?.onDuplicate(this.#settings, id);
+    const item = this.#newItem(value, options);
+    const { added, revision } = await this.#write(item);
+    if (added === true || !item.mayBeDuplicate) return;
+    await checkDuplicate(this.#context, this.#settings, item, revision);
+    if (added === false) DISPATCHERS.find(this.#context, this.name)?.onDuplicate(this.#settings, item.id);
   }
 
-  /** Like {@link put}, but resolves with the item's ID, and with whether it was added or was a duplicate. */
+  /** Like {@link put}, but resolves with the item's ID, and with `added: false` if any unfinished item has that ID. */
   async add(value: KvBytes, options?: QueuePutOptions): Promise<QueueAddResult> {
-    const id = options?.id ?? this.#context.newId();
-    const { added, revision } = await this.#write(id, value, options);
+    const item = this.#newItem(value, options);
+    const { id } = item;
+    const { added, revision } = await this.#write(item);
     if (options?.id === undefined) return { id, added: true };
     if (added !== undefined) return { id, added };
     // The response was lost, so look up what the write has done.
@@ -320,14 +329,18 @@ export class Queue implements AsyncIterable<QueueItem> {
     return await this.#context.guardCall(this.#context.inOrder([items + id], [all], work));
   }
 
-  async #write(id: string, value: KvBytes, { id: given, delayMs = 0 }: QueuePutOptions = {}): Promise<Addition> {
+  #newItem(value: KvBytes, { id: given, delayMs = 0 }: QueuePutOptions = {}): NewItem {
+    const id = given ?? this.#context.newId();
     const due = delayMs > 0 ? this.#nextDue(id, delayMs) : undefined;
-    const item = { id, mayBeDuplicate: given !== undefined, value: Buffer.from(value), due };
+    return { id, mayBeDuplicate: given !== undefined, value: Buffer.from(value), due };
+  }
+
+  async #write(item: NewItem): Promise<Addition> {
     CLEARS.find(this.#context, this.name)?.stopSharing();
     const addition = await this.#context.guardCall(PRODUCERS.get(this.#context, this.name).add(item));
     // The item has been added, so the call must not fail. Only a worker of version 0.10.0 or earlier needs this write.
     if (addition.mayReuseId)
-      await setAside(this.#context, this.#settings.keys, id, addition.revision).catch(() => undefined);
+      await setAside(this.#context, this.#settings.keys, item.id, addition.revision).catch(() => undefined);
     return addition;
   }
 

@@ -154,9 +154,17 @@ describe('a producer', () => {
     await using world = new FakeWorld();
     const { queue, reports } = open(world);
     for (const id of 'ab') await queue.put('x', { id });
-    queue.work(({ id }) => queue.put('again', { id, delayMs: SECOND }));
+    queue.work(({ id }) => queue.put('x', { id }));
     await settled();
     assert.match(reports.join('\n'), /^a 1 WorkFailedError: put\(\) had no effect, .* give it a new ID.*$/);
+  });
+
+  it('is rejected when a job reschedules itself with its own ID and value', async () => {
+    await using world = new FakeWorld();
+    const { queue } = open(world);
+    await queue.put('x', { id: 'a' });
+    const { id, text } = await open(world).queue.take();
+    await assert.rejects(queue.put(text, { id, delayMs: SECOND }), { code: 'FUNK_ID_IN_USE' });
   });
 
   it('may pass a delay that has just become negative', async () => {

@@ -139,12 +139,15 @@ describe('put', () => {
     assert.deepEqual([seen.length, await queue.counts()], [52, EMPTY]);
   });
 
-  it('ignores an ID that is in use, until its item has finished', async () => {
+  it('ignores a repeated put, and rejects another value for its ID, until the item has finished', async () => {
     await using world = new FakeWorld();
     const queue = world.start().shared.queue('q', { maxAttempts: 1, onError: () => undefined });
     const id = 'mail/é';
     const assertIgnored = async (state: keyof typeof EMPTY): Promise<void> => {
-      await Promise.all([queue.put('copy', { id }), queue.put('copy', { id, delayMs: 1 })]);
+      await Promise.all([queue.put('first', { id }), state === 'active' || queue.put('first', { id, delayMs: 1 })]);
+      for (const delayMs of [0, 1])
+        await assert.rejects(queue.put('other', { id, delayMs }), { code: 'FUNK_ID_IN_USE' });
+      assert.equal((await queue.add('other', { id })).added, false);
       assert.deepEqual(await queue.counts(), { ...EMPTY, [state]: 1 });
     };
     await queue.put('first', { id, delayMs: 100 });
@@ -157,6 +160,16 @@ describe('put', () => {
     await item.fail();
     await queue.put('second', { id });
     assert.equal((await queue.take()).text, 'second');
+  });
+
+  it('rejects the second of two values for one ID in the same batch', async () => {
+    await using world = new FakeWorld();
+    const queue = world.start().shared.queue('q');
+    const outcomes = await Promise.allSettled(['v1', 'v1', 'v2'].map((value) => queue.put(value, { id: 'doc' })));
+    assert.deepEqual(
+      outcomes.map(({ status }) => status),
+      ['fulfilled', 'fulfilled', 'rejected'],
+    );
   });
 
   it('rejects invalid options', async () => {
