@@ -27,7 +27,7 @@ interface Connection {
   readonly remoteAddress?: unknown;
   readonly remoteAddr?: { readonly hostname?: unknown };
   readonly requestIP?: (request: Request) => { readonly address?: unknown } | null;
-  readonly incoming?: { readonly socket?: { readonly remoteAddress?: unknown } };
+  readonly incoming?: { readonly socket?: { readonly remoteAddress?: unknown; readonly encrypted?: unknown } };
 }
 
 /** Status codes whose responses must not have a body. The `Response` constructor throws if one is given. */
@@ -125,8 +125,16 @@ function toRequestHead(call: FetchCall, shardOf: ShardOf<Request>, behindProxy: 
     shardOf: (count) => shardOf(request, count),
     body: source === null ? undefined : body,
     signal: request.signal,
+    isEncrypted: isEncrypted(call, behindProxy),
     upgrade: undefined,
   };
+}
+
+/** Without the socket, only the URL shows TLS. Behind a proxy, frameworks put the proxy's scheme there. */
+function isEncrypted({ request: { url, headers }, connection }: FetchCall, behindProxy: boolean): boolean {
+  const socket = (connection as Connection | null | undefined)?.incoming?.socket;
+  if (socket !== undefined) return socket.encrypted === true;
+  return url.startsWith('https:') && !behindProxy && !headers.has('x-forwarded-proto') && !headers.has('forwarded');
 }
 
 function callerAddress({ request, connection }: FetchCall): string | undefined {

@@ -17,7 +17,7 @@ import { HttpShutdown, type ShutDownOptions } from './http-shutdown.ts';
 import { OwnerAgents } from './owner-agents.ts';
 import { sendToOwner, type OwnerResponse, type OwnerRequest } from './owner-exchange.ts';
 import { type Away, requireSynchronous } from '../shared/route-decision.ts';
-import { isForAnotherNode, RouteAbandonedError } from '../shared/route-error.ts';
+import { isForAnotherNode, RouteAbandonedError, RouteError } from '../shared/route-error.ts';
 import {
   HEADER_HOPS,
   HEADER_MAP,
@@ -72,6 +72,9 @@ const RESPONSE_TIMEOUT_MS = 60_000;
  * per destination.
  */
 const FORWARDED_MAX = 10_000;
+const NO_DOWNGRADE: string =
+  'the request arrived over HTTPS, but the router has no tls option, and does not forward it in plain text: set tls, ' +
+  'which in a secured cluster is () => node.tls ?? {}';
 
 /** A request's method, URL and headers, in a form that is independent of the kind of server. */
 export interface RequestHead {
@@ -83,6 +86,8 @@ export interface RequestHead {
   /** The request body. See {@link OwnerRequest}. */
   readonly body: OwnerRequest['body'];
   readonly signal: AbortSignal;
+  /** Whether the request has reached this server over TLS. */
+  readonly isEncrypted: boolean;
   /** The value of the `Upgrade` header. */
   readonly upgrade: string | undefined;
   /** Receives interim responses. See {@link OwnerRequest}. */
@@ -251,6 +256,8 @@ export class HttpRouting implements Disposable {
     for (let repeats = 0; ; repeats++) {
       const placed = await router.place(routeRequest);
       if (placed.kind === 'here') return placed;
+      if (head.isEncrypted && router.tls === undefined)
+        throw new RouteError('not-forwardable', NO_DOWNGRADE, { destination: placed.owner });
       trace?.recordAttempt(placed.endpoint, placed);
       try {
         const send = (): Promise<OwnerResponse> =>

@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
+import type { TLSSocket } from 'node:tls';
 import { addForwardedFor, endToEndHeaders, toHeaderPairs } from './http-headers.ts';
 import type { RequestHead, ShardOf } from './http-routing.ts';
 import type { RequestBody } from './owner-exchange.ts';
@@ -39,6 +40,7 @@ export function incomingHead(
     shardOf: (count) => shardOf(request, count),
     body: hasBody ? () => takeBody(request) : undefined,
     signal,
+    isEncrypted: (request.socket as Partial<TLSSocket>).encrypted === true,
     upgrade: undefined,
   };
 }

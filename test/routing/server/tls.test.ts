@@ -2,6 +2,7 @@
 import { credentials, ServerCredentials, status as Status } from '@grpc/grpc-js';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { createServer as createPlainServer } from 'node:http';
 import { createServer, request as httpsRequest, type Server } from 'node:https';
 import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
 import { afterEach, describe, it } from 'node:test';
@@ -24,8 +25,11 @@ const TRUSTED: OwnerTlsSettings = {
 };
 const SERVED = { ca: AUTHORITY, cert: NODE_CERTIFICATE, key: NODE_KEY, requestCert: true, rejectUnauthorized: true };
 const closers: (() => void)[] = [];
+/** What the relays of {@link delayed} have passed to the owners. */
+const relayed: Buffer[] = [];
 
 afterEach(() => {
+  relayed.length = 0;
   for (const close of closers.splice(0)) close();
 });
 
@@ -35,14 +39,17 @@ async function delayed(port: number, delayMs: number): Promise<{ host: string; p
   if (delayMs === 0) return { host, port };
   const relay = createTcpServer((socket) => {
     socket.on('error', () => undefined);
-    setTimeout(() => pipeline(socket, connect(port, host), socket, () => undefined), delayMs);
+    setTimeout(() => {
+      pipeline(socket, connect(port, host), socket, () => undefined);
+      socket.on('data', (bytes: Buffer) => relayed.push(bytes));
+    }, delayMs);
   });
   await once(relay.listen(0, host), 'listening');
   closers.push(() => relay.close());
   return { host, port: (relay.address() as AddressInfo).port };
 }
 
-async function startWordServers(tls: OwnerTls, waitMsMax = 500, handshakeMs = 0): Promise<WordClient> {
+async function startWordServers(tls: OwnerTls | undefined, waitMsMax = 500, handshakeMs = 0): Promise<WordClient> {
   const [authority, key, certificate] = [AUTHORITY, NODE_KEY, NODE_CERTIFICATE].map((pem) => Buffer.from(pem)) as [
     Buffer,
     Buffer,
@@ -54,7 +61,7 @@ async function startWordServers(tls: OwnerTls, waitMsMax = 500, handshakeMs = 0)
     true,
   );
   const cluster = new FakeCluster(NODES);
-  const servers = await wordServers(cluster, NODES, { tls, serverCredentials, waitMsMax });
+  const servers = await wordServers(cluster, NODES, { ...(tls && { tls }), serverCredentials, waitMsMax });
   for (const { id, endpoint } of servers) cluster.publish(id, 'words', await delayed(endpoint.port, handshakeMs));
   const client = new WordClient(servers[0] as (typeof servers)[0], credentials.createSsl(authority, key, certificate));
   closers.push(() => client.close(), ...servers.map((server) => () => server.close()));
@@ -68,14 +75,14 @@ interface Page {
 
 /** Starts three shops that serve `/<shard>` over HTTPS, and returns a function that sends a request to the first. */
 async function openShops(
-  tls: OwnerTls,
+  tls: OwnerTls | undefined,
   waitMsMax = 500,
   handshakeMs = 0,
 ): Promise<(path: string, host?: string) => Promise<Page>> {
   const cluster = new FakeCluster(NODES);
   const ports: number[] = [];
   for (const id of NODES) {
-    const router = new ShardRouter({ handle: cluster.handle(id) }, { service: 'shop', waitMsMax, tls });
+    const router = new ShardRouter({ handle: cluster.handle(id) }, { service: 'shop', waitMsMax, ...(tls && { tls }) });
     const routing = new HttpRouting(router);
     const handler = routing.handler(
       ({ url }) => Number(url?.slice(1)),
@@ -118,6 +125,43 @@ describe('routing over TLS', () => {
     assert.deepEqual(await ask('/0'), { status: 200, body: 'n1 0' });
     assert.deepEqual(await ask('/1'), { status: 200, body: 'n2 1' });
     assert.deepEqual(await ask('/2'), { status: 200, body: 'n3 1' });
+  });
+
+  it('forwards nothing in plain text if the router has no tls option', async () => {
+    const client = await startWordServers(undefined, 500, 1);
+    const ask = await openShops(undefined, 500, 1);
+    const [said, page] = await Promise.all([client.say(1, 'secret'), ask('/1', 'secret.example')]);
+    assert.doesNotMatch(Buffer.concat(relayed).toString('latin1'), /secret/);
+    assert.equal(said.error?.code, Status.UNAVAILABLE);
+    assert.match(`${page.status} ${page.body}`, /^502 .*arrived over HTTPS, but the router has no tls option/);
+    assert.equal((await ask('/0')).status, 200);
+  });
+
+  it("tells a fetch-style server's own TLS from a proxy's", async () => {
+    const cluster = new FakeCluster(NODES);
+    const owner = createPlainServer((_request, response) => void response.end());
+    await once(owner.listen(0, '127.0.0.1'), 'listening');
+    closers.push(() => owner.close());
+    cluster.publish('n2', 'shop', { host: '127.0.0.1', port: (owner.address() as AddressInfo).port });
+    using router = new ShardRouter({ handle: cluster.handle('n1') }, { service: 'shop' });
+    using routing = new HttpRouting(router);
+    const serve = routing.fetch(
+      () => 1,
+      () => assert.fail(),
+    );
+    const url = 'https://shop.example/';
+    const responses = await Promise.all([
+      serve(new Request(url)),
+      serve(new Request(url, { headers: { 'x-forwarded-proto': 'https' } }), {
+        incoming: { socket: { encrypted: true } },
+      }),
+      serve(new Request(url, { headers: { 'x-forwarded-proto': 'https' } })),
+      serve(new Request(url), { incoming: { socket: {} } }),
+    ]);
+    assert.deepEqual(
+      responses.map(({ status }) => status),
+      [502, 502, 200, 200],
+    );
   });
 
   it('reaches an owner whose handshake takes more than a second', async () => {
