@@ -119,6 +119,8 @@ export class Admission {
       const isSameStore = record?.database === own.database;
       const agrees = record === undefined || (isSameStore && areRelated(own.classes, record.classes));
       if (!agrees && !(await this.#mayReplace(record, own.database))) return false;
+      // A node that is refused for using the wrong database must not claim it.
+      await this.#claimDatabase();
       this.tokenBase = isSameStore ? record.tokenBase : ((await database?.tokenBase(this.#cluster)) ?? 0);
       if (isSameStore && JSON.stringify(record.classes) === JSON.stringify(own.classes)) return true;
       const value = JSON.stringify({ ...own, tokenBase: this.tokenBase, at: wall() } satisfies ApplicationRecord);
@@ -131,6 +133,19 @@ export class Admission {
         throw error;
       }
     }
+  }
+
+  /** Two clusters would each run the same entities and alarms, and overwrite each other's state. */
+  async #claimDatabase(): Promise<void> {
+    const { node, database } = this.#runtime;
+    if (database === undefined) return;
+    const owner = await database.claim(node.clusterName);
+    if (owner === node.clusterName) return;
+    throw this.#refuse(
+      `the entities in this database belong to the cluster "${owner}". Use another database, or set another name in ` +
+        `entities(). If that cluster no longer uses this database, as after a rename or in a copy of the database, ` +
+        `run: ${database.handOverStatement(node.clusterName)}`,
+    );
   }
 
   async #mayReplace(record: ApplicationRecord, database: string): Promise<boolean> {

@@ -52,6 +52,11 @@ const CREATE_IDENTITY = `INSERT INTO funknode_entities VALUES ('.applications', 
 const TAKE_OVER = `UPDATE funknode_entities
   SET token = token + CASE WHEN state IN ('', $2) THEN 0 ELSE ${2 ** 36} END, state = $2 WHERE ${IDENTITY} RETURNING token`;
 
+/** A second such row has the name of the cluster that the application's entities belong to. */
+const OWNER = `name = '.clusters' AND entity = $1`;
+const READ_OWNER = `SELECT meta FROM funknode_entities WHERE ${OWNER}`;
+const CREATE_OWNER = `INSERT INTO funknode_entities VALUES ('.clusters', $1, 1, 0, NULL, $2, '') ON CONFLICT DO NOTHING`;
+
 const CHECK_MS = 2_000;
 
 type Columns = Readonly<Record<'entity' | 'version' | 'token' | 'meta' | 'state', string> & { due_at: string | null }>;
@@ -76,12 +81,19 @@ export class PostgresStore implements EntityStore {
   }
 
   /** Resolves with an ID that is the same for every address of the database, and for its replicas. */
-  async identify(): Promise<string> {
-    for (;;) {
-      const [row] = await this.#query(READ_IDENTITY, []);
-      if (row !== undefined) return row.meta;
-      await this.#query(CREATE_IDENTITY, [randomUUID()]);
-    }
+  identify(): Promise<string> {
+    return this.#readOrCreate(READ_IDENTITY, CREATE_IDENTITY, randomUUID());
+  }
+
+  /** Assigns the entities to the cluster unless they belong to one. Resolves with the name of their cluster. */
+  claim(clusterName: string): Promise<string> {
+    return this.#readOrCreate(READ_OWNER, CREATE_OWNER, clusterName);
+  }
+
+  /** Returns the statement with which an operator assigns the entities to another cluster. */
+  handOverStatement(clusterName: string): string {
+    const quote = (text: string): string => `'${text.replaceAll("'", "''")}'`;
+    return `UPDATE funknode_entities SET meta = ${quote(clusterName)} WHERE ${OWNER.replace('$1', () => quote(this.#name))}`;
   }
 
   /** Resolves with a number that exceeds the fencing tokens of the clusters that have used the database before. */
@@ -122,6 +134,14 @@ export class PostgresStore implements EntityStore {
 
   async close(): Promise<void> {
     await this.#queries.close();
+  }
+
+  async #readOrCreate(read: string, create: string, meta: string): Promise<string> {
+    for (;;) {
+      const [row] = await this.#query(read, []);
+      if (row !== undefined) return row.meta;
+      await this.#query(create, [meta]);
+    }
   }
 
   async #query(text: string, values: readonly SqlValue[]): Promise<readonly Columns[]> {

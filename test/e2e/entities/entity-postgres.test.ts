@@ -31,6 +31,23 @@ describe('entities in PostgreSQL', { skip: skipWithoutPostgres() || skipWithout(
     await until('check names the nodes', async () => /failing on n2/.test(await shop.ctl('check').catch(String)));
   });
 
+  it('refuse a cluster with another name, until the database is assigned to it', async (t) => {
+    const { url, sql } = await start(t);
+    await using production = new Shop(url);
+    await using staging = new Shop(url);
+    await production.start('n1');
+    await production.ask('n1', 'call', 'Wallet', 'a', 'add', 1);
+    const refusal = await staging.start('n1', { node: { clusterName: 'staging' } }).then(() => 'admitted', String);
+    assert.match(refusal, /ENTITIES_REFUSED.*belong to the cluster/);
+    assert.equal(await production.ask('n1', 'call', 'Wallet', 'a', 'add', 1), 2);
+    await production.stop('n1');
+    await sql(/UPDATE .* entity = '\w+'/.exec(refusal)?.[0] ?? assert.fail(refusal));
+    await until(
+      'it is admitted',
+      async () => (await staging.ask('n1', 'call', 'Wallet', 'a', 'add', 1).catch(String)) === 3,
+    );
+  });
+
   it('keep the state and the results out of the text of queries', async (t) => {
     const { url, sql } = await start(t);
     await using shop = new Shop(url);
