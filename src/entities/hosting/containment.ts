@@ -41,13 +41,14 @@ export function containCrashes(): void {
 }
 
 /**
- * The context cannot tell the entity's error from another module's on a connection that the method has opened. Both are
- * contained, because a fatal error in a repeating alarm would kill each owner in turn.
+ * Only rejections are contained. An exception unwinds the code that called the callback: a driver then drops the other
+ * responses that it has just read, and gives each later response to the wrong caller. A rejection interrupts nobody else.
  *
  * A monitor runs before the handlers, so it can add one for this error alone. A listener for `unhandledRejection` would
  * silence every rejection, and override `--unhandled-rejections`. The application's own handlers take precedence.
  */
-function onUncaught(error: unknown): void {
+function onUncaught(error: unknown, origin: NodeJS.UncaughtExceptionOrigin): void {
+  if (origin !== 'unhandledRejection') return;
   if (process.listenerCount('uncaughtException') > 0 || process.hasUncaughtExceptionCaptureCallback()) return;
   const run = RUNS.getStore();
   if (run !== undefined)

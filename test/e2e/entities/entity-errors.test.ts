@@ -1,4 +1,4 @@
-/** Checks with real processes that a repeating alarm's unhandled errors are reported, and kill no node. */
+/** Checks with real processes that a repeating alarm's unhandled rejections are reported, and kill no node. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { freePort } from '../../support/ports.ts';
@@ -7,7 +7,7 @@ import { Shop } from './support/shop-cluster.ts';
 import { HOSTS } from '../support/shop-processes.ts';
 
 /** The keys of `Webhook` in `programs/shop-node.ts`. */
-const PATTERNS = ['private', 'fetch', 'timer', 'forEach', 'inTurn', 'decorated', 'bound', 'string'];
+const PATTERNS = ['private', 'fetch', 'forEach', 'inTurn', 'decorated', 'bound', 'string'];
 const RINGS = 7;
 
 for (const security of ['plain', 'secured'])

@@ -9,11 +9,11 @@ const listDead = (shop: Shop): string[] => HOSTS.filter((id) => !shop.process(id
 const CALLER = { node: { role: 'non-voter', noShards: true } } as const;
 
 describe('poisonous entities', () => {
-  it('kill no node with an error that nobody handles, and one node by exiting', async () => {
+  it('kill no node with a rejection that nobody handles, and one node by exiting', async () => {
     await using shop = new Shop();
     await shop.form();
     await shop.start('web', CALLER);
-    for (const how of ['forget', 'reject', 'timer']) {
+    for (const how of ['forget', 'reject']) {
       await shop.ask('web', 'call', 'Trouble', how, 'cause', how, 20_000);
       await shop.ask('web', 'call', 'Trouble', how, 'later', how);
       for (const method of ['cause', 'onAlarm'])
@@ -28,11 +28,11 @@ describe('poisonous entities', () => {
     assert.equal(listDead(shop).length, 1);
   });
 
-  it('kill only one node of a program that exits after an uncaught error', async () => {
+  it('kill only one node with an uncaught exception', async () => {
     await using shop = new Shop();
     await shop.form();
     await shop.start('web', CALLER);
-    await assert.rejects(shop.ask('web', 'call', 'Trouble', 'a', 'cause', 'crash'), /code 1, so the call is not/);
+    await assert.rejects(shop.ask('web', 'call', 'Trouble', 'a', 'cause', 'timer'), /code 1, so the call is not/);
     await shop.ask('web', 'call', 'Wallet', 'a', 'add', 1);
     assert.equal(listDead(shop).length, 1);
   });

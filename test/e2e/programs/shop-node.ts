@@ -102,8 +102,7 @@ class Trouble extends Entity {
     if (how === 'throw') throw new Error('bad luck');
     if (how === 'forget') void this.entities.get(Trouble, 'other').cause('throw');
     if (how === 'reject') void this.cause('throw');
-    if (how === 'crash') process.on('uncaughtException', () => process.exit(1));
-    if (how === 'timer' || how === 'crash') setTimeout(() => JSON.parse('bad luck'));
+    if (how === 'timer') setTimeout(() => JSON.parse('bad luck'));
     if (how === 'exit') process.exit(3);
     if (how === 'kill') process.kill(process.pid, 'SIGKILL');
     await sleep(how === 'slow' ? 15_000 : 20);
@@ -130,7 +129,6 @@ class Webhook extends Entity {
     if (--this.state.ringsLeft > 0) this.setAlarm(300);
     if (this.key === 'private') void this.#notify();
     if (this.key === 'fetch') void fetch(this.state.url);
-    if (this.key === 'timer') setTimeout(() => JSON.parse('webhook failed'));
     // oxlint-disable-next-line typescript/no-misused-promises
     if (this.key === 'forEach') [1].forEach(async () => await this.#notify());
     if (this.key === 'decorated') void this.decorated();

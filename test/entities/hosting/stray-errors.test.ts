@@ -84,7 +84,7 @@ describe('entities', () => {
     assert.equal(rings, 3);
   });
 
-  it("attribute a listener of this.signal to its method, so that the listener's errors are contained", async (t) => {
+  it("attribute a listener of this.signal to its method, so that the listener's rejections are contained", async (t) => {
     const reached = gate();
     const aborted = gate();
     let name: string | undefined;
