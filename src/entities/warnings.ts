@@ -27,14 +27,6 @@ export class Warnings {
     }
   }
 
-  onDueAlarmCanceled(entity: string): void {
-    const problem = `onActivate() has canceled the due alarm of ${entity}, and it runs whenever the entity is loaded`;
-    this.#emit(entity, 'alarm', `${problem}; to keep the alarm, first check that this.alarm is undefined`, {
-      /** A process warning: `onActivate` has canceled an entity's alarm that was due. */
-      code: 'FUNK_ALARM_REPLACED',
-    });
-  }
-
   #emit(entity: string, topic: string, message: string, { code }: { readonly code: string }): void {
     const group = `${code} ${classOf(entity)}`;
     const topics = this.#topics.get(group) ?? new Set();

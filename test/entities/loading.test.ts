@@ -143,21 +143,46 @@ describe('an alarm that onActivate sets', () => {
     assert.equal(await bell.rings(), 1);
   });
 
-  it('causes one warning if it cancels a due alarm', async (t) => {
+  it('runs if it is due, although onActivate cancels it', async (t) => {
     class Silenced extends Bell {
       onActivate(): void {
         this.setAlarm(undefined);
       }
     }
-    const warnings = recordWarnings(t);
     const { cluster, on } = await startEntities(t, { Silenced }, EVICTING);
     const app = on(cluster.leader);
     for (let round = 0; round < 3; round++) {
       await app.get(Silenced, 'a').set(200);
       await cluster.advance(500);
     }
-    assert.deepEqual([app.stats().alarms, warnings.length], [0, 1]);
-    assert.match(`${warnings[0]}`, /^FUNK_ALARM_REPLACED .* canceled the due alarm of Silenced\/a/);
+    const { state, alarm } = (await app.inspect(Silenced, 'a')) ?? assert.fail();
+    assert.deepEqual([state, alarm], [{ rings: 3 }, undefined]);
+  });
+});
+
+describe('a class without a state field', () => {
+  it('fails its calls if it has other fields, unless it declares that it saves nothing', async (t) => {
+    class Forgetful extends Entity {
+      count = 0;
+      add(): number {
+        return ++this.count;
+      }
+    }
+    class Lazy extends Entity {
+      declare count: number | undefined;
+      add(): number {
+        this.count = (this.count ?? 0) + 1;
+        return this.count;
+      }
+    }
+    class Cache extends Forgetful {
+      state = null;
+    }
+    const { cluster, on } = await startEntities(t, { Forgetful, Lazy, Cache }, { size: 1 });
+    const app = on(cluster.leader);
+    for (const call of [app.get(Forgetful, 'a').add, app.get(Lazy, 'a').add])
+      await assert.rejects(call(), /has the field count, but no field named state/);
+    assert.equal(await app.get(Cache, 'a').add(), 1);
   });
 });
 

@@ -1,4 +1,5 @@
 /** One live entity: it takes calls from its mailbox one at a time, runs them, and saves their changes. */
+import { InvalidArgumentError } from '../../base/arguments.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { afterFailure, afterInterruption, NO_ATTEMPTS, nextAttemptAt } from '../alarms/alarm-attempts.ts';
@@ -54,6 +55,7 @@ export class Activation {
   /** Whether that state contains `NaN`. Methods cannot introduce it, but an entity that has it must remain usable. */
   #hasNaN = false;
   #initialFields: InitialFields | undefined;
+  #declaresState = false;
 
   constructor(runtime: EntityRuntime, entity: string) {
     this.#runtime = runtime;
@@ -281,19 +283,24 @@ export class Activation {
 
   /**
    * An entity can be loaded at any time, and frequent loads would keep its alarm from ever running. A later time from
-   * `onActivate` therefore applies after the saved alarm.
+   * `onActivate` therefore applies after the saved alarm, and so does the cancellation of an alarm that is due.
    */
   #afterActivate(run: MethodRun): void {
     const { gate, isDestroyed } = run;
     const { warnings, wall } = this.#runtime;
-    if (!isDestroyed) warnings.checkFields(this.entity, run.instance as Entity, run.undecidedFields);
+    if (isDestroyed) return;
+    const instance = run.instance as Entity;
+    warnings.checkFields(this.entity, instance, run.undecidedFields);
     const savedAt = gate.alarm?.[0];
-    const wantedAt = isDestroyed ? undefined : run.alarmAt;
+    const wantedAt = run.alarmAt;
     const now = wall();
     if (savedAt === undefined) return;
     const isDue = savedAt <= now;
     if (wantedAt === undefined) {
-      if (isDue) warnings.onDueAlarmCanceled(this.entity);
+      // A class that has lost its `onAlarm` can only cancel the alarm.
+      if (!isDue || !('onAlarm' in instance)) return;
+      gate.stored.nextAlarmAt = undefined;
+      run.alarmAt = savedAt;
       return;
     }
     const isLater = wantedAt > (isDue ? Math.ceil(now) : savedAt + ALARM_DRIFT_MS);
@@ -303,6 +310,8 @@ export class Activation {
 
   #instantiate(Class: EntityClass, run: MethodRun): Entity {
     const instance = new Class();
+    this.#declaresState = 'state' in instance;
+    this.#checkDeclaration(instance);
     const saved = run.gate.state as string;
     const initial = stateOf(instance);
     const firstShape = this.#runtime.firstShapes.offer(classOf(this.entity), initial);
@@ -320,6 +329,18 @@ export class Activation {
     return instance;
   }
 
+  /** A class with `count = 0`, or with a misspelled `state`, would acknowledge changes that are never saved. */
+  #checkDeclaration(instance: Entity): void {
+    if (this.#declaresState) return;
+    const [field] =
+      Object.entries(instance).find(([name, value]) => name !== 'state' && typeof value !== 'function') ?? [];
+    if (field === undefined) return;
+    throw new InvalidArgumentError(
+      `class ${classOf(this.entity)} has the field ${field}, but no field named state, so nothing would be saved: ` +
+        'keep its data in state, or declare state = null if it has none to save',
+    );
+  }
+
   #digestOf(instance: Entity): string {
     return fingerprint(encodeState(stateOf(instance), this.#initialFields));
   }
@@ -328,6 +349,7 @@ export class Activation {
   #commit(step: Step, run: MethodRun, result: string): boolean {
     const { gate, isDestroyed } = run;
     const { settings, wall, counts } = this.#runtime;
+    this.#checkDeclaration(run.instance as Entity);
     const value = stateOf(run.instance as Entity);
     const state = isDestroyed ? '' : encodeState(value, this.#initialFields);
     const stateDigest = fingerprint(state);
