@@ -16,7 +16,7 @@ if (!(SHARED_RUNS in globalThis)) Object.defineProperty(globalThis, SHARED_RUNS,
 /**
  * The method run from which the current code descends. It may have ended. It is only a hint, because a connection or a
  * timer that a method has created keeps this context, even if a pool then uses it for the callbacks of other code. It
- * attributes errors, and never decides what a call means.
+ * attributes errors and can refuse a call, but never decides what a call means.
  */
 export const RUNS: AsyncLocalStorage<MethodRun | undefined> = Reflect.get(globalThis, SHARED_RUNS);
 
@@ -61,7 +61,8 @@ export class Entity {
 
   /**
    * Works like the result of `entities()`, but makes nested calls: they belong to the entity's running method, and take
-   * effect once even if that method runs again. It and its references fail while no method is running.
+   * effect once even if that method runs again. It and its references fail in a timer or a listener that an earlier
+   * method has left.
    */
   protected get entities(): Entities {
     return runOf(this, 'entities').entities;

@@ -17,7 +17,7 @@ import type { CallOptions } from './caller.ts';
 import { watchIfNested } from './hosting/containment.ts';
 import type { Entities, EntityDetails, EntityInfo, EntityListOptions } from './entities.ts';
 import type { MethodRun } from './hosting/method-run.ts';
-import { type Entity, type EntityClass, type EntityRef, RUNNING } from './entity.ts';
+import { type Entity, type EntityClass, type EntityRef, RUNNING, RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import { PAYLOAD_BYTES_MAX } from './calls/messages.ts';
 import { operate } from './operations.ts';
@@ -34,10 +34,13 @@ export class PublicEntities implements Entities {
   readonly #runtime: EntityRuntime;
   /** The entity whose `this.entities` this object is, or undefined for the result of `entities()`. */
   readonly #owner: Entity | undefined;
+  /** The ID of the run that has read `this.entities`, unless it was read in another async context. */
+  readonly #runId: string | undefined;
 
-  constructor(runtime: EntityRuntime, owner?: Entity) {
+  constructor(runtime: EntityRuntime, owner?: Entity, runId?: string) {
     this.#runtime = runtime;
     this.#owner = owner;
+    this.#runId = runId;
   }
 
   get<Instance extends Entity>(
@@ -109,19 +112,22 @@ export class PublicEntities implements Entities {
   }
 
   /**
-   * The method whose nested calls this object makes. The async context must not decide that: a pool runs other code's
-   * callbacks in the context of the method that opened its connection, and their calls would then count as repeats.
+   * The method whose nested calls this object makes. The async context must never make a call nested: a pool runs other
+   * code's callbacks in the context of the method that opened its connection. It can only refuse one. A timer that an
+   * earlier method has left would otherwise take a call ID, and a rerun would skip its own call with that ID.
    */
   get #run(): MethodRun | undefined {
-    return this.#owner && RUNNING.get(this.#owner);
+    const run = this.#owner && RUNNING.get(this.#owner);
+    return run !== undefined && (run.id === this.#runId || run === RUNS.getStore()) ? run : undefined;
   }
 
   #caller(): MethodRun | undefined {
     const run = this.#run;
     if (run !== undefined || this.#owner === undefined) return run;
     throw new InvalidArgumentError(
-      "this.entities and its references make calls only while one of the entity's methods is running, but the method " +
-        'has ended or was abandoned; in a timer or a listener, use the result of entities()',
+      "this.entities and its references make calls only while one of the entity's methods is running, and only " +
+        'for that method, but this code belongs to none, or to one that has ended or was abandoned. In a timer or a ' +
+        "listener, use the result of entities(). For a pool's callback, get the reference in the method itself",
     );
   }
 

@@ -89,7 +89,8 @@ describe('entities', () => {
         });
       }
       callItself(): Promise<boolean> {
-        return inCallback(() => this.entities.get(Cart, this.key).remind());
+        const itself = this.entities.get(Cart, this.key);
+        return inCallback(() => itself.remind());
       }
       onAlarm(): void {
         this.destroy();
@@ -138,14 +139,13 @@ describe('entities', () => {
   it('nest the calls of a kept reference in the running method, and refuse them between methods', async (t) => {
     let kept: EntityRef<Counter> | undefined;
     let attempts = 0;
-    const pool = new AsyncResource('pool');
     class Order extends Entity {
       pay(): void {
         kept = this.entities.get(Counter, 'charges');
         this.setAlarm(0);
       }
       async onAlarm(): Promise<void> {
-        await pool.runInAsyncScope(() => kept?.add());
+        await kept?.add();
         if (++attempts === 1) throw new Error('not yet');
       }
     }
@@ -155,6 +155,35 @@ describe('entities', () => {
     await cluster.advance(3_000);
     await assert.rejects(async () => await kept?.add(), /only while one of the entity's methods is running/);
     assert.deepEqual([attempts, (await app.inspect(Counter, 'charges'))?.state], [2, 1]);
+  });
+
+  it("refuse an earlier method's leftover calls, which a rerun would mistake for its own", async (t) => {
+    const started = gate();
+    let leftovers: Promise<PromiseSettledResult<number>[]> = Promise.resolve([]);
+    let attempts = 0;
+    let acknowledged = 0;
+    class Order extends Entity {
+      pay(): void {
+        const kept = this.entities.get(Counter, 'charges');
+        leftovers = started.opened.then(() =>
+          Promise.allSettled([kept.add(), this.entities.get(Counter, 'charges').add()]),
+        );
+        this.setAlarm(0);
+      }
+      async onAlarm(): Promise<void> {
+        started.open();
+        await leftovers;
+        if (++attempts === 1) throw new Error('not yet');
+        await this.entities.get(Counter, 'charges').add();
+        acknowledged += 1;
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Counter, Order }, { size: 1 });
+    const app = on(cluster.leader);
+    await app.get(Order, 'a').pay();
+    await cluster.advance(3_000);
+    acknowledged += (await leftovers).filter(({ status }) => status === 'fulfilled').length;
+    assert.deepEqual([acknowledged, (await app.inspect(Counter, 'charges'))?.state], [1, 1]);
   });
 
   it("let a method's call through the application's object wait for that method, until it times out", async (t) => {
@@ -211,10 +240,14 @@ describe('entities', () => {
     it(`release the finished calls of a timer loop (${method})`, async (t) => {
       const signals: WeakRef<AbortSignal>[] = [];
       const done = gate();
+      let latest: Promise<void> | undefined;
       class Ticker extends Entity {
         tick(): void {
           const next = on(cluster.leader).get(Ticker, 'a')[method];
-          if (signals.push(new WeakRef(this.signal)) < 100) return void setImmediate(() => void next());
+          if (signals.push(new WeakRef(this.signal)) < 100)
+            return void setImmediate(() => {
+              latest = next();
+            });
           const timer = setInterval(done.open, 1);
           t.after(() => clearInterval(timer));
         }
@@ -229,6 +262,7 @@ describe('entities', () => {
       const { cluster, on } = await startEntities(t, { Ticker }, { size: 1 });
       await on(cluster.leader).get(Ticker, 'a')[method]();
       await done.opened;
+      await latest;
       collectGarbage();
       const kept = signals.filter((signal) => signal.deref() !== undefined).length;
       assert.ok(kept < 10, `${kept} calls are still in memory`);

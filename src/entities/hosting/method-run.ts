@@ -75,7 +75,8 @@ export class MethodRun {
   }
 
   get entities(): Entities {
-    this.#entities ??= new PublicEntities(this.runtime, this.instance);
+    if (RUNS.getStore() !== this) return new PublicEntities(this.runtime, this.instance);
+    this.#entities ??= new PublicEntities(this.runtime, this.instance, this.id);
     return this.#entities;
   }
 
@@ -160,7 +161,7 @@ export class MethodRun {
     const { until } = this.job;
     const { ownership } = this.tenure;
     this.#controller = controller;
-    // The listeners are the method's code, so their errors must be contained like its other errors (containment.ts).
+    // The listeners are the method's code, so their errors must be attributed to it (containment.ts).
     const abort = (reason: unknown): void => withoutContext(() => RUNS.run(this, () => controller.abort(reason)));
     this.#onLost = () => abort(ownership.signal.reason);
     const timeOut = (): void => abort(new EntityError('FUNK_TIMED_OUT', 'the deadline has passed'));
