@@ -533,7 +533,7 @@ groups:
         labels: { severity: warning, problem: TasksStalled, set: '{{ $labels.subject }}' }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Tasks of {{ $labels.subject }} have stalled'
-          description: 'They made no progress for stallAfterMs. To list them: funkctl tasks ls --failing {{ $labels.subject }}'
+          description: 'They made no progress for stallAfterMs, or ignore their signal. To list them: funkctl tasks ls --failing {{ $labels.subject }}'
 
       # Three or more probably have one cause, so they share an alert.
       - alert: FunknodeTasksStalled
@@ -543,7 +543,7 @@ groups:
         labels: { severity: warning, problem: TasksStalled }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Tasks of {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TasksStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} have stalled'
-          description: 'They made no progress for stallAfterMs. To list them: funkctl tasks ls --failing {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TasksStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}'
+          description: 'They made no progress for stallAfterMs, or ignore their signal. To list them: funkctl tasks ls --failing {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TasksStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}'
 
       - alert: FunknodeTaskListsDiffer
         expr: >-
