@@ -64,13 +64,18 @@ describe("the package in an application's process", { skip: skipWithoutNamespace
       );
     });
 
-  for (const kind of ['after', 'during', 'rejection', 'call', 'during-call'])
-    it(`reports other code's error in the callback of a connection that an entity has opened (${kind})`, () => {
+  for (const kind of ['rejection', 'call', 'during-call'])
+    it(`reports other code's rejection in the callback of a connection that an entity has opened (${kind})`, () => {
       assert.match(run(`entity-errors.js ${kind}`).stdout, /open of Cart\/a.*Error: planned failure/);
     });
 
-  it("leaves such an error to the program's own handler", () => {
-    assert.match(run('entity-errors.js after exit', { exitCode: 1 }).stderr, /Error: planned failure/);
+  for (const kind of ['after', 'during'])
+    it(`lets an exception in such a callback end the process (${kind})`, () => {
+      assert.match(run(`entity-errors.js ${kind}`, { exitCode: 1 }).stderr, /Error: planned failure/);
+    });
+
+  it("leaves such a rejection to the program's own handler", () => {
+    assert.match(run('entity-errors.js rejection exit', { exitCode: 1 }).stderr, /Error: planned failure/);
   });
 
   for (const options of ['', '--no-warnings'])

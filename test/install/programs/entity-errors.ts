@@ -31,10 +31,10 @@ class Cart extends Entity {
     fail();
   }
   failLater(): void {
-    setTimeout(fail);
+    void sleep(0).then(fail);
   }
   lateMember(): void {
-    setTimeout(() => this.destroy());
+    void sleep(0).then(() => this.destroy());
   }
   forgottenHelper(): void {
     void this.#callOther();
@@ -44,7 +44,7 @@ class Cart extends Entity {
     setTimeout(() => void other.fail());
   }
   async abortListener(): Promise<void> {
-    this.signal.addEventListener('abort', fail);
+    this.signal.addEventListener('abort', () => void sleep(0).then(fail));
     await once(this.signal, 'abort');
   }
   async abortedSleep(): Promise<void> {
