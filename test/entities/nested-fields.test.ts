@@ -9,7 +9,7 @@ type State = { readonly place: Fields };
 
 interface Deployment {
   /** Deploys a version with this initial value of `place`, calls `change` in a method, and returns that value. */
-  run(key: string, initial: Fields, change?: (state: { place: Fields }) => unknown): Promise<Fields>;
+  run(key: string, initial: Fields | (() => Fields), change?: (state: { place: Fields }) => unknown): Promise<Fields>;
   /** Stores an entity as version 0.11.0 does. */
   storeOld(key: string, place: Fields): Promise<unknown>;
   readonly warnings: string[];
@@ -28,7 +28,7 @@ async function start(t: TestContext): Promise<Deployment> {
       ),
     run: async (key, initial, change) => {
       class Account extends Entity {
-        state = { place: initial };
+        state = { place: typeof initial === 'function' ? initial() : initial };
         run(): State {
           change?.(this.state);
           return this.state;
@@ -84,6 +84,25 @@ describe('a nested field that is added to the initial state', () => {
     await run('a', initial, (state) => (state.place['name'] = 'ann'));
     const added = { a: { b: { c: 1, d: { e: 2 } } }, age: 0 };
     assert.deepEqual(await run('a', { ...initial, ...added }), { name: 'ann', ...added });
+  });
+
+  it('reaches a copy of an object from which a field was deleted', async (t) => {
+    const { run } = await start(t);
+    const initial = { name: '', nick: '' };
+    await run('a', initial, removing('nick'));
+    await run('a', initial, (state) => (state.place = { ...state.place, name: 'ann' }));
+    assert.deepEqual(await run('a', { ...initial, age: 0 }), { name: 'ann', age: 0 });
+  });
+
+  it('is not an entry whose name differs in each instance', async (t) => {
+    const { run } = await start(t);
+    let id = 0;
+    const saved = await run(
+      'a',
+      () => ({ [`id${id++}`]: 1 }),
+      (state) => (state.place['used'] = 1),
+    );
+    assert.deepEqual(await run('a', () => ({ [`id${id++}`]: 1, age: 0 })), { ...saved, age: 0 });
   });
 
   it('stays deleted while a version that does not have it saves the entity', async (t) => {

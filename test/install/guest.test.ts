@@ -38,7 +38,7 @@ describe("the package in an application's process", { skip: skipWithoutNamespace
   for (const how of ['secured', 'caller'])
     it(`changes nothing but what the handover at exit and entities need (${how})`, () => {
       const forEntities = ['globalThis.Symbol(funknode.entities.runs)', 'on exit', 'on uncaughtExceptionMonitor'];
-      const forNode = how === 'caller' ? [] : ['on exit', 'on newListener'];
+      const forNode = how === 'caller' ? [] : ['on exit'];
       const changes = [forNode, [...forNode, ...forEntities].sort()].map((list) => JSON.stringify(list));
       assert.equal(run(`guest.js compare ${how}`).stdout, `${changes.join('\n')}\nstopped\n`);
     });

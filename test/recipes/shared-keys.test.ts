@@ -149,7 +149,7 @@ describe('observe and sync', () => {
     shared.schedule('a', '* * * * *', () => assert.fail(), { maxAttempts: 1, onError: () => undefined });
     shared.singleton('a', () => undefined);
     await Promise.all([
-      ...[shared.lock('a'), shared.readLock('a'), shared.semaphore('a', 2), shared.lead('a'), shared.barrier('a', 1)],
+      ...[shared.lock('a'), shared.readLock('b'), shared.semaphore('a', 2), shared.lead('a'), shared.barrier('a', 1)],
       ...[shared.once('a', () => ''), shared.counter('a').add(), shared.queue('a').put(''), shared.announce('a', '')],
       shared.ephemeral('.env/a', ''),
     ]);

@@ -315,7 +315,8 @@ export class Activation {
     const saved = run.gate.state as string;
     const initial = stateOf(instance);
     const firstShape = this.#runtime.firstShapes.offer(classOf(this.entity), initial);
-    const { state, initialFields, hasNewFields, undecided } = loadState(initial, saved, firstShape);
+    const createInitial = (): unknown => stateOf(new Class());
+    const { state, initialFields, hasNewFields, undecided } = loadState(initial, createInitial, saved, firstShape);
     run.undecidedFields = undecided;
     Reflect.set(instance, 'state', state);
     if (!('onActivate' in Class.prototype))

@@ -43,6 +43,8 @@ export class InitialFields implements MissingFields {
   readonly #shape: Shape;
   /** The undecided fields of the loaded objects. A field is decided once a method has set it, or replaced its object. */
   readonly #undecided: Map<object, readonly string[]> | undefined;
+  /** The fields that were deleted from the latest object at each path. A copy that lacks no others is no replacement. */
+  #deletions: ReadonlyMap<string, readonly string[]> | undefined;
 
   /** During a rolling deployment, this version must also remember the deletion of a field that only the other one has. */
   constructor(
@@ -74,13 +76,17 @@ export class InitialFields implements MissingFields {
         const fields = missingFrom(member, nested);
         const undecided = this.#undecided?.get(member)?.filter((name) => fields.includes(name)) ?? [];
         if (this.#undecided?.has(member) === true) this.#undecided.set(member, undecided);
+        if (fields.every((name) => this.#deletions?.get(JSON.stringify(at))?.includes(name))) markOriginal(member);
         const isReplacement = ORIGINALS.has(member) ? undefined : true;
-        if (fields.length === 0) markOriginal(member);
-        else found.push({ at, fields, undecided: undecided.length > 0 ? undecided : undefined, isReplacement });
+        if (fields.length > 0)
+          found.push({ at, fields, undecided: undecided.length > 0 ? undecided : undefined, isReplacement });
         visit(member, nested, at);
       }
     };
     visit(state, this.#shape, []);
+    const deletions = found.filter((one) => one.isReplacement === undefined && one.undecided === undefined);
+    this.#deletions =
+      deletions.length > 0 ? new Map(deletions.map(({ at, fields }) => [JSON.stringify(at), fields])) : undefined;
     return found;
   }
 }

@@ -31,8 +31,16 @@ export function lacksNestedDeletions(saved: string): boolean {
 /**
  * `saved` is empty for a new entity. Initial values are copied, because those that come from a constant of the module
  * would otherwise be shared by all entities in the process. See `FirstShapes` for `firstShape`.
+ *
+ * `createInitial` returns the initial state of another instance. A field that it lacks has a random name, as in
+ * `{ [randomUUID()]: … }`, and would look new at every load.
  */
-export function loadState(initial: unknown, saved: string, firstShape: Shape | undefined): LoadedState {
+export function loadState(
+  initial: unknown,
+  createInitial: () => unknown,
+  saved: string,
+  firstShape: Shape | undefined,
+): LoadedState {
   const state = saved === '' ? copyState(initial) : decodeState(saved);
   const lines = splitState(saved);
   const deleted = JSON.parse(lines.deleted ?? '[]') as string[];
@@ -43,6 +51,11 @@ export function loadState(initial: unknown, saved: string, firstShape: Shape | u
   const undecided: FieldPath[] = [];
   const undecidedIn = new Map<object, readonly string[]>();
   let values: Fields | undefined;
+  let second: unknown;
+  const hasFixedName = (path: FieldPath): boolean => {
+    second ??= createInitial();
+    return path.reduce(ownField, second) !== undefined;
+  };
 
   const fill = (object: Fields, model: Fields, path: FieldPath, first: Shape | undefined): void => {
     const absence = absences.get(JSON.stringify(path));
@@ -57,7 +70,7 @@ export function loadState(initial: unknown, saved: string, firstShape: Shape | u
       if (Object.hasOwn(object, field)) {
         const member = object[field];
         if (isRecord(member) && isRecord(value)) fill(member, value, [...path, field], nestedShape(first, field));
-      } else if (value === undefined || removed.has(field)) continue;
+      } else if (value === undefined || removed.has(field) || !hasFixedName([...path, field])) continue;
       else if (mayBeVariant || doubts.has(field)) stillUndecided.push(field);
       else {
         values ??= copyState(initial) as Fields;
@@ -72,6 +85,10 @@ export function loadState(initial: unknown, saved: string, firstShape: Shape | u
   if (isRecord(state) && isRecord(initial)) fill(state, initial, [], firstShape);
   const initialFields = new InitialFields(shapeOf(initial), deleted, absent, undecidedIn);
   return { state, initialFields, hasNewFields: values !== undefined, undecided };
+}
+
+function ownField(value: unknown, field: string): unknown {
+  return isRecord(value) && Object.hasOwn(value, field) ? value[field] : undefined;
 }
 
 /**

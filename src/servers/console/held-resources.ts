@@ -62,8 +62,8 @@ async function describeResource(
   const query = { ...prefixRange(toBytes(prefix)), ...oldestFirst, keysOnly: false, countOnly: false };
   const { kvs, count } = await readKeys(store, query);
   const sibling = siblingPrefixOf(kind, prefix);
-  const others = sibling && (await readKeys(store, { ...query, ...prefixRange(toBytes(sibling)), limit: 1 }));
-  const blockedAfter = (others && others.kvs[0]?.createRevision) || Number.POSITIVE_INFINITY;
+  const others = sibling ? await readKeys(store, { ...query, ...prefixRange(toBytes(sibling)), limit: 1 }) : undefined;
+  const blockedAfter = others?.kvs[0]?.createRevision ?? Number.POSITIVE_INFINITY;
   const statuses = holdStatuses(
     kind,
     kvs.map(({ key }) => binaryText(key).slice(prefix.length)),

@@ -11,7 +11,10 @@ const memberOf = (node: string): MemberId => `${node}@0000000000000000` as Membe
 /** Returns true if n2, which follows n1 in term 7, campaigns after `node` has named it its successor and has ended. */
 function campaignsAfter(node: string, term: number): boolean {
   let hasCampaigned = false;
-  const replica = { raft: { term: 7 as Term }, raftLeader: memberOf('n1'), step: () => void (hasCampaigned = true) };
+  const step = (): void => {
+    hasCampaigned = true;
+  };
+  const replica = { raft: { term: 7 as Term }, raftLeader: memberOf('n1'), step };
   const context = fakeContext({ ownMember: { self: memberOf('n2'), replica }, peers: { memberIdOf: memberOf } });
   const exits = new ProcessExits(context, { boot: 1 as Boot, step: () => undefined });
   const effects: ClusterEffect[] = [];
