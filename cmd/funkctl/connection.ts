@@ -149,7 +149,7 @@ async function search(options: GlobalOptions, mayGuess: boolean, failures: unkno
     throw isLeaderless(local) ? local : error;
   });
   if (logged !== undefined) {
-    if (mayGuess || options.clusterName !== undefined || !(await hasOtherLocalCluster())) return logged;
+    if (mayGuess || options.clusterName !== undefined || !(await hasOtherLocalCluster(logged))) return logged;
     logged.close();
     throw new ExitError(
       EXIT_USAGE,
@@ -345,10 +345,10 @@ function storedEndpoints(clusterName: string | undefined): readonly string[] {
 }
 
 /** A command that is meant for a stopped development cluster must not reach production instead. */
-async function hasOtherLocalCluster(): Promise<boolean> {
+async function hasOtherLocalCluster({ credentials }: ManagementClient): Promise<boolean> {
   const { credentialsFor, directoriesBelow } = await import('../../src/io/offline/local-directories.ts');
   const directories = directoriesBelow(thisHost().stateHome);
-  return directories.length > 0 && credentialsFor(directories).length === 0;
+  return directories.length > 0 && !credentialsFor(directories).some(({ domain }) => domain === credentials?.domain);
 }
 
 async function connectToFirst(

@@ -24,6 +24,8 @@ const PLAIN = /^[\w\s./\\:,=~-]*$/;
 const MISSING_VALUE = /^(?:undefined|null|None|<no value>|<nil>)$/;
 /** A name such as `$K8S_S3_KEY` has enough digits to look random. */
 const VARIABLE = /^\$\{?[A-Z][A-Z\d]*(?:_[A-Z\d]+)+\}?$/;
+/** One expression, whatever it contains. Too few generated passwords begin and end like this to matter. */
+const EXPRESSION = /^(?:\$\{.+\}|\{\{.+\}\}|\$\(.+\))$/;
 /** A change of case or between letters and digits, or a symbol that names, paths and addresses do not have. */
 const IRREGULARITY = /[a-z](?=[A-Z\d])|[A-Z](?=\d)|\d(?=[A-Za-z])|[^\w\s./\\:,=@[\]{}()<>$%#-]|=$/g;
 /** Names have less than this share of irregular characters, while base64, hex and passwords have about 0.45. */
@@ -34,10 +36,10 @@ export function looksRandom(text: string): boolean {
   return (text.match(IRREGULARITY)?.length ?? 0) > RANDOM_SHARE * text.length;
 }
 
-/** A random password can contain any syntax by chance, so it never counts as a placeholder. */
+/** A random password can contain any syntax by chance, so a part of one never counts as a placeholder. */
 export function isPlaceholder(text: string): boolean {
   const trimmed = text.trim();
-  if (MISSING_VALUE.test(trimmed) || VARIABLE.test(trimmed)) return true;
+  if (MISSING_VALUE.test(trimmed) || VARIABLE.test(trimmed) || EXPRESSION.test(trimmed)) return true;
   const rest = trimmed.replace(PLACEHOLDERS, '');
   return rest !== trimmed && PLAIN.test(rest) && !looksRandom(trimmed);
 }

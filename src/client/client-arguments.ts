@@ -72,7 +72,7 @@ const credentialFields: Check = optionFields(
     login: optional(withoutUnsetFields(['user'], optionFields({ user: text, password }))),
   },
   // A stored credential and a node's own credentials have these too.
-  ['clusterName', 'user', 'endpoints', 'path', 'peerRules', 'forClients', 'isNode'],
+  ['clusterName', 'user', 'endpoints', 'path', 'peerRules', 'forClients', 'isNode', 'givenHosts'],
 );
 
 const credentials: Check = withoutUnsetFields(['serverName', 'servername', 'token', 'login'], (value, name) => {

@@ -66,6 +66,7 @@ describe("a node's secret", () => {
         `%${name}%`,
         `{{.Values.${name}}}`,
         '$funknodeClusterSecretForProduction',
+        ...['module.eu1.k8sSecretV2.base64Value', 'secrets/funknode/production#secret'].map((path) => `\${${path}}`),
       ],
       reference: [
         name,

@@ -26,6 +26,11 @@ export type ClientMaterial = Pick<TlsMaterial, 'authorities'> &
     /** The same as `serverName`, as `node:tls` spells it. Default: none. If both are set, `serverName` applies. */
     readonly servername?: string | readonly string[] | undefined;
     /**
+     * The hosts that the user gave, which count beside the one that is dialed.
+     * @internal
+     */
+    readonly givenHosts?: readonly string[];
+    /**
      * Replaces the check of the name in a node, which knows its members' certificates.
      * @internal
      */
@@ -74,7 +79,7 @@ export function serverNameError(
   const { raw, subjectaltname } = certificate;
   if (material.domain !== undefined) return undefined;
   if (material.isNode !== undefined) return material.isNode(certificate) ? undefined : notNodeError();
-  const names = [serverNameOf(material) ?? host].flat();
+  const names = [...new Set([serverNameOf(material) ?? [host, ...(material.givenHosts ?? [])]].flat())];
   if (names.some((name) => isValidForHost(raw, name))) return undefined;
   return new Error(
     `the server's certificate is for ${subjectaltname ?? 'no host name'}, not for ${names.join(' or ')}: if the ` +
@@ -88,12 +93,13 @@ function serverNameOf({ serverName, servername }: Partial<ClientMaterial>): Clie
 }
 
 /**
- * Without a server name, accepts a certificate for any of these hosts. A client that was given the name `shop.example`
+ * Without a server name, also accepts a certificate for any of these hosts. A client that was given the name `shop.example`
  * can then reach the other nodes with that name, at the addresses that it learns from the cluster.
  */
 export function withHosts<Material extends ClientMaterial>(material: Material, hosts: readonly string[]): Material {
-  const verifiesHost = material.domain === undefined && serverNameOf(material) === undefined;
-  return verifiesHost ? { ...material, serverName: [...new Set(hosts)] } : material;
+  return material.domain === undefined
+    ? { ...material, givenHosts: [...(material.givenHosts ?? []), ...hosts] }
+    : material;
 }
 
 /** Returns a node's credentials for calls to other nodes, whose certificates need not contain their addresses. */

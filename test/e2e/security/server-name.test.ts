@@ -54,41 +54,47 @@ it("clients verify the server's name if they are given one", { skip: skipWithout
   assert.match(await cluster.funkctl('n1', '--server-name', 'shop.example,localhost', 'kv', 'get', 'k'), /^v$/m);
 });
 
-it('without a server name, clients verify the host that they dial', { skip: skipWithout('openssl') }, async () => {
-  await using cluster = new EveryKind('an own CA');
-  const start = async (id: string, extra: readonly string[]): Promise<KindOfNode> => {
-    const node = await cluster.prepare(id);
-    const extensions = ['extendedKeyUsage=serverAuth,clientAuth', 'subjectAltName=DNS:localhost'];
-    issue(cluster.directory, id, { by: cluster.ca, extensions });
-    await cluster.start(node, extra);
-    await node.ready();
-    return node;
-  };
-  // The nodes reach each other, although their certificates lack their addresses.
-  const first = await start('n1', ['--bootstrap']);
-  const second = await start('n2', []);
-  const credentials = cluster.root;
-  const mismatch = /certificate is for DNS:localhost, not for 127\.0\.0\.1/;
-  const count = async (host: string): Promise<void> => {
-    await using shared = coordination(`${host}:${first.clientPort}`, { namespace: 'shop', credentials });
-    await shared.counter('orders').add(1);
-  };
-  await using kv = connectKv(first.management, { credentials });
-  await Promise.all([
-    assert.rejects(connectManagement(first.management, { credentials }), mismatch),
-    assert.rejects(ownShards(first.management, {}, { credentials }), mismatch),
-    assert.rejects(kv.put('k', 'v'), mismatch),
-    assert.rejects(count('127.0.0.1'), mismatch),
-    count('localhost'),
-  ]);
-  assert.match((await cluster.tryFunkctl('n1', '--user', 'ann:hunter2', 'status')).err, mismatch);
+for (const secondName of ['DNS:localhost', 'IP:127.0.0.1'])
+  it(`without a server name, clients verify the host that they dial (${secondName})`, {
+    skip: skipWithout('openssl'),
+  }, async () => {
+    await using cluster = new EveryKind('an own CA');
+    const start = async (id: string, extra: readonly string[]): Promise<KindOfNode> => {
+      const node = await cluster.prepare(id);
+      const extensions = [
+        'extendedKeyUsage=serverAuth,clientAuth',
+        `subjectAltName=${id === 'n1' ? 'DNS:localhost' : secondName}`,
+      ];
+      issue(cluster.directory, id, { by: cluster.ca, extensions });
+      await cluster.start(node, extra);
+      await node.ready();
+      return node;
+    };
+    // The nodes reach each other, although their certificates lack their addresses.
+    const first = await start('n1', ['--bootstrap']);
+    const second = await start('n2', []);
+    const credentials = cluster.root;
+    const mismatch = /certificate is for DNS:localhost, not for 127\.0\.0\.1/;
+    const count = async (host: string): Promise<void> => {
+      await using shared = coordination(`${host}:${first.clientPort}`, { namespace: 'shop', credentials });
+      await shared.counter('orders').add(1);
+    };
+    await using kv = connectKv(first.management, { credentials });
+    await Promise.all([
+      assert.rejects(connectManagement(first.management, { credentials }), mismatch),
+      assert.rejects(ownShards(first.management, {}, { credentials }), mismatch),
+      assert.rejects(kv.put('k', 'v'), mismatch),
+      assert.rejects(count('127.0.0.1'), mismatch),
+      count('localhost'),
+    ]);
+    assert.match((await cluster.tryFunkctl('n1', '--user', 'ann:hunter2', 'status')).err, mismatch);
 
-  // The addresses that a client learns may have a certificate for the name that it was given.
-  const named = `localhost:${first.ports.management}`;
-  const { out } = await cluster.tryFunkctl('n1', '--endpoint', named, 'drain', 'n2');
-  assert.match(out, /Node n2 is drained/);
-  await using reader = openClusterReader(named, { credentials });
-  await reader.ready();
-  await first.stop();
-  await until('the reader has moved', () => reader.watched === second.management);
-});
+    // The addresses that a client learns may have a certificate for themselves, or for the name that it was given.
+    const named = `localhost:${first.ports.management}`;
+    const { out } = await cluster.tryFunkctl('n1', '--endpoint', named, 'drain', 'n2');
+    assert.match(out, /Node n2 is drained/);
+    await using reader = openClusterReader(named, { credentials });
+    await reader.ready();
+    await first.stop();
+    await until('the reader has moved', () => reader.watched === second.management);
+  });
