@@ -98,7 +98,7 @@ export class Network {
           sequence: effect.sequence,
           isRefused: this.#isRefused(from, effect.to),
         } as const;
-        this.#sendDatagram(from, { ...effect, channel: 'gossip' });
+        if (effect.bytes !== undefined) this.#sendDatagram(from, { ...effect, bytes: effect.bytes, channel: 'gossip' });
         return response.isRefused ? this.#deliver(from, response) : this.#timeOut(from, response, PROBE_TIMEOUT_MS);
       }
       case 'openStream':

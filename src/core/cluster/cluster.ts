@@ -164,8 +164,8 @@ export class Cluster {
 
   #actOnDeadlines(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { gossip, livenessWatch } = this.#context;
-    gossip.tick(now, effects);
     livenessWatch.tick(now, effects);
+    gossip.tick(now, effects);
     if (livenessWatch.liveness.suspectedAt === now) this.#coalescing.suspend();
     const { kv, watches, replica, shardingDriver } = this.#context.ownMember;
     kv.tick(now, effects);

@@ -6,7 +6,7 @@
 import { BytePool } from '../../base/byte-pool.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
-import { memberId, type RequestId } from '../../model/ids.ts';
+import { memberId, type NodeId, type RequestId } from '../../model/ids.ts';
 import type { RecoveredLog } from '../../model/cluster/log.ts';
 import type { Timing } from '../../model/cluster/timing.ts';
 import { Serf } from '../serf/serf.ts';
@@ -88,6 +88,7 @@ export class ClusterContext implements BaseContext {
       relations: this.boundary,
       ownClaim: () => this.startCheck.ownClaim(),
       hasFoundCluster: () => this.hasFoundCluster,
+      leaseMsOf: (name) => this.#leaseMsOf(name),
     });
     this.peers = new Peers(this);
     this.locations = new NodeLocations(this);
@@ -117,6 +118,12 @@ export class ClusterContext implements BaseContext {
   /** Whether this node knows of a leader or, as a non-member, sees a node of a cluster. */
   get hasFoundCluster(): boolean {
     return this.nodeState.leader !== undefined || this.nodeState.state === 'Operational';
+  }
+
+  /** Returns 0 for a member that holds no lease, and while there is no leader to grant one. */
+  #leaseMsOf(name: string): number {
+    const kind = this.peers.peer(name as NodeId)?.kind ?? 'non-member';
+    return kind === 'non-member' || this.nodeState.leader === undefined ? 0 : this.timing.leaseMs;
   }
 
   /** Throws if the state of any component is inconsistent. */

@@ -51,7 +51,7 @@ export type ClusterInput =
   | { readonly kind: 'streamOpened'; readonly stream: StreamId }
   | { readonly kind: 'streamBytes'; readonly stream: StreamId; readonly bytes: Uint8Array }
   | { readonly kind: 'streamClosed'; readonly stream: StreamId; readonly error: string | undefined }
-  /** The result of `tryPort`, which reports whether the host refused both the datagram and the connection. */
+  /** The result of `tryPort`, which reports whether the host refused everything that was sent. */
   | { readonly kind: 'portTried'; readonly sequence: number; readonly isRefused: boolean }
   /** The result of a `saveKeyring` effect. `error` is set if the keyring file could not be written. */
   | { readonly kind: 'keyringSaved'; readonly save: number; readonly error: string | undefined }
@@ -222,7 +222,7 @@ export type ClusterEffect =
   /** Keeps the stream open even though nothing will be sent on it, so that inactivity is not treated as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
   /** Sends the datagram, and opens a TCP connection if the datagram is refused. The result arrives as `portTried`. */
-  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array }
+  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array | undefined }
   /**
    * Sends a frame over the long-lived link to a peer. Frames may be lost, but only urgent ones overtake others. With
    * `soon`, the frame may be delayed by a few milliseconds so that it can be sent together with the next one. With

@@ -44,6 +44,8 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   #sequence = 0;
   /** The last time at which a suspect peer was checked. */
   suspectedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** The peers that have fallen silent, each with the time at which it was last heard. */
+  readonly silent: Map<string, MonotonicMs> = new Map();
   #discountedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   /** `config` must have passed `validateLivenessConfig`. */
@@ -94,6 +96,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
       assert(peer !== undefined, 'a deadline must belong to a watched peer');
       this.#report(peer, peer.judge(now), effects);
       if (peer.isSuspect) this.suspectedAt = now;
+      if (peer.isSilent(now)) this.silent.set(id, peer.heardAt);
       if (peer.isProbeDue(now)) this.#probe(peer, now, effects);
       this.#deadlines.set(id, peer.wakeAt);
     }
@@ -130,6 +133,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
       if (sameEndpoint(known.endpoint, endpoint)) return;
       this.#removeFromAddressIndex(known);
       known.move(endpoint, now);
+      this.#noteHeard(known, now);
       this.#addToAddressIndex(known);
       this.#deadlines.set(id, known.wakeAt);
       return;
@@ -150,6 +154,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
     this.#peers.delete(id);
+    this.silent.delete(id);
     this.#removeFromAddressIndex(peer);
     this.#deadlines.delete(id);
     this.#stats.watched -= 1;
@@ -159,8 +164,14 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   #onHeard(id: string, expectedMs: number | undefined, now: MonotonicMs): void {
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
+    this.#noteHeard(peer, now);
     const isPostponed = expectedMs === undefined ? peer.onHeard(now) : peer.onPeriodicMessage(expectedMs, now);
     if (isPostponed) this.#deadlines.set(id, peer.wakeAt);
+  }
+
+  #noteHeard(peer: WatchedPeer, now: MonotonicMs): void {
+    peer.heardAt = now;
+    if (this.silent.size > 0) this.silent.delete(peer.id);
   }
 
   #onDatagram(from: Endpoint, bytes: Uint8Array, now: MonotonicMs, effects: LivenessEffect[]): void {
@@ -169,6 +180,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     for (const peer of candidates ?? []) {
       const verdict = peer.onEcho(bytes, now);
       if (verdict === undefined) continue;
+      this.#noteHeard(peer, now);
       this.#stats.echoesReceived += 1;
       this.#report(peer, verdict, effects);
       this.#deadlines.set(peer.id, peer.wakeAt);

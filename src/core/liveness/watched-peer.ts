@@ -47,6 +47,8 @@ export class WatchedPeer {
    * ignored.
    */
   #echoesWhole = false;
+  /** The time of the last echo or other message, or the time at which the watch started. */
+  heardAt: MonotonicMs;
 
   constructor(id: string, endpoint: Endpoint, config: LivenessConfig, now: MonotonicMs) {
     this.id = id;
@@ -54,6 +56,7 @@ export class WatchedPeer {
     this.#config = config;
     this.#probedAt = now;
     this.#nextAt = now;
+    this.heardAt = now;
   }
 
   get endpoint(): Endpoint {
@@ -67,6 +70,11 @@ export class WatchedPeer {
   /** Whether the peer still counts as alive, but has missed a probe since its last echo. */
   get isSuspect(): boolean {
     return this.#alive && this.#hasMissed;
+  }
+
+  /** Returns true if the peer has missed a probe, and its other messages are overdue too. */
+  isSilent(now: MonotonicMs): boolean {
+    return this.#hasMissed && now - this.heardAt >= Math.max(2 * this.#config.intervalMs, this.#periodMs);
   }
 
   /** The time at which {@link judge} or {@link probe} is next due. */

@@ -16,10 +16,11 @@ export class Broadcasts {
   readonly #messageBytesMax: number;
   readonly #queues: Readonly<Record<BroadcastKind, BroadcastQueue>>;
 
-  constructor(config: SerfConfig) {
+  constructor(config: SerfConfig, onAdded: (bytes: Uint8Array, options: BroadcastOptions) => void) {
     // `QueueWatch` prunes the queues only periodically, whereas this limit always applies.
     const entriesMax = Math.max(config.queueEntriesMax, 2 * config.membersMax, config.queueEntriesMin);
     const limits = {
+      onAdded,
       retransmitMult: config.swim.retransmitMult,
       entriesMax: config.queueEntriesMin === 0 ? config.queueEntriesMax : entriesMax,
     };

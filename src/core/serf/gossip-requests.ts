@@ -102,7 +102,7 @@ export class GossipRequests {
     const { pendingQueries, queries, broadcasts, send } = this.#host;
     const opened = pendingQueries.openQuery(ownQuery, queries.clock.time, listener, now);
     if (opened.kind === 'refused') return opened.reason;
-    if (ownQuery.isSpread) broadcasts.add('query', opened.bytes);
+    if (ownQuery.isSpread) broadcasts.add('query', opened.bytes, { isOwn: true });
     queries.onQuery(opened.query, now, send);
     return opened.key;
   }
@@ -129,7 +129,7 @@ export class GossipRequests {
   #sendEvent({ name, payload, coalesce }: Request & { readonly kind: 'userEvent' }): string | undefined {
     const created = this.#host.userEvents.create(name, payload, coalesce);
     if (typeof created === 'string') return created;
-    this.#host.broadcasts.add('event', created.bytes);
+    this.#host.broadcasts.add('event', created.bytes, { isOwn: true });
     this.deliverEvent(created.event);
     return undefined;
   }

@@ -8,8 +8,9 @@
  * The leave intent is sent before SWIM's `dead` message. In the opposite order, peers would consider this node failed
  * until the intent reached them.
  *
- * Gossip takes up to a second to spread each message. Except in large clusters, this node therefore also sends both
- * messages directly to every member, 0.1 s apart.
+ * The retransmissions of each message take up to a second. Except in large clusters, this node therefore sends both
+ * messages directly to every member instead of waiting. They are 0.1 s apart if a member is a Serf agent, because only
+ * funknode recognizes a leave from the `dead` message alone.
  */
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -20,6 +21,7 @@ import type { SerfConfig } from './config.ts';
 import { isPresent, type MemberRecord, type MemberRecords } from './member-records.ts';
 import type { SerfInput, SerfOutcome } from './messages.ts';
 import type { SendDirect } from './query-handler.ts';
+import { isFunknode } from './tag-sources.ts';
 
 /** In clusters with more members than this, a leave is spread only by gossip. */
 const DIRECT_MEMBERS_MAX = 256;
@@ -95,13 +97,14 @@ export class LeaveStages {
     }
     const message = encodeSerfMessage(intent);
     if (this.#others().length <= DIRECT_MEMBERS_MAX) this.#directIntent = message;
+    this.#isAnnounced = this.#directIntent !== undefined && this.#others().every(isFunknode);
     const limitMs = this.#directIntent === undefined ? Number.POSITIVE_INFINITY : DIRECT_ANNOUNCE_MS;
     this.#deadlines.set('announce', now + Math.min(config.broadcastTimeoutMs, limitMs));
     const onFinished = (): void => {
       this.#isAnnounced = true;
     };
     broadcasts.add('intent', message, { onFinished });
-    this.#sendIntentDirectly();
+    if (!this.#isAnnounced) this.#sendIntentDirectly();
   }
 
   /**
@@ -138,7 +141,7 @@ export class LeaveStages {
     const onFinished = (): void => {
       if (this.#deadlines.delete(requestId)) reply(requestId, { kind: 'done' });
     };
-    broadcasts.add('intent', encodeSerfMessage(intent), { onFinished });
+    broadcasts.add('intent', encodeSerfMessage(intent), { isOwn: true, onFinished });
   }
 
   /**

@@ -4,6 +4,7 @@ import type { GossipEvent, GossipOutcome, GossipRequest } from '../../model/goss
 import type { RequestId, StreamId } from '../../model/ids.ts';
 import type { Member } from '../../model/gossip/member.ts';
 import type { NameClaim } from '../../model/gossip/name-claim.ts';
+import type { SwimInput } from '../swim/messages.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
 
 /** The information that this process sends about itself to another process with the same name. */
@@ -36,7 +37,7 @@ export type SerfInput =
    * stream.
    */
   | { readonly kind: 'streamClosed'; readonly stream: StreamId; readonly error: string | undefined }
-  /** The result of `tryPort`. `isRefused` is true if the host refused both the datagram and the connection. */
+  /** The result of `tryPort`. `isRefused` is true if the host refused everything that was sent. */
   | { readonly kind: 'portTried'; readonly sequence: number; readonly isRefused: boolean }
   /**
    * Performs a push/pull with each address, and replies with the number that succeeded. The runtime has already
@@ -57,7 +58,7 @@ export type SerfInput =
       readonly kind: 'setTags';
       readonly tags: ReadonlyMap<string, string>;
       readonly advertise?: Endpoint;
-      /** Also sends the change directly to every member, except in large clusters. */
+      /** Sends the change directly to every member even under a storm of changes, except in large clusters. */
       readonly isUrgent?: boolean;
     }
   /**
@@ -70,8 +71,7 @@ export type SerfInput =
   | { readonly kind: 'keyringSaved'; readonly save: number; readonly error: string | undefined }
   /** This node's relation to other clusters has changed, so some members may have become strangers. */
   | { readonly kind: 'reviewMembers' }
-  /** The liveness checker suspects a member, so a SWIM suspicion should start immediately. */
-  | { readonly kind: 'hint'; readonly node: string; readonly hint: 'suspect' };
+  | Extract<SwimInput, { readonly kind: 'silence' }>;
 
 export type SerfEffect =
   | { readonly kind: 'sendDatagram'; readonly to: Endpoint; readonly bytes: Uint8Array }
@@ -84,7 +84,7 @@ export type SerfEffect =
   /**
    * Sends the datagram, and opens a TCP connection if the datagram is refused. The result is reported with `portTried`.
    */
-  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array }
+  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array | undefined }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: SerfOutcome }
   | { readonly kind: 'notify'; readonly event: SerfEvent }
   /**

@@ -60,6 +60,7 @@ export interface SerfOptions {
   readonly relations?: ClusterRelations;
   /** Returns true once this node is no longer a newcomer, so that later joins do not make it skip events. */
   readonly hasFoundCluster?: () => boolean;
+  readonly leaseMsOf?: SwimDelegate['leaseMsOf'];
 }
 
 /** The purpose of a pending request to SWIM. */
@@ -103,7 +104,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     return this.#swim.keyring;
   }
 
-  constructor({ config, random, mergeFilter, ownClaim, relations, hasFoundCluster = () => false }: SerfOptions) {
+  constructor({ config, random, mergeFilter, ownClaim, relations, hasFoundCluster = () => false, leaseMsOf }: SerfOptions) {
     const problems = validateSerfConfig(config);
     assert(problems.length === 0, `the configuration must be valid: ${problems.join('; ')}`);
     this.#config = config;
@@ -136,7 +137,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       onTooCostly: () => this.#notify({ kind: 'filterTooCostly' }),
     });
     this.#userEvents = new UserEvents(config);
-    this.#broadcasts = new Broadcasts(config);
+    this.#broadcasts = new Broadcasts(config, (bytes, options) => this.#swim.onBroadcast(bytes, options));
     this.#queueWatch = new QueueWatch({
       config,
       broadcasts: this.#broadcasts,
@@ -185,7 +186,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       dial: (address, now) => this.#join({ kind: 'reconnect' }, [address], now),
     });
     this.#messageHandler = this.#createMessageHandler();
-    this.#swim = new Swim({ config: config.swim, random, delegate: this.#delegate() });
+    this.#swim = new Swim({ config: config.swim, random, delegate: { ...this.#delegate(), ...(leaseMsOf && { leaseMsOf }) } });
     const held = (name: string): SwimMember | undefined => this.#swim.member(name);
     this.#senderFilter = relations && new SenderFilter({ relations, records: memberRecords, held });
     this.#mergePolicy = new MergePolicy({
@@ -333,7 +334,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       case 'streamBytes':
       case 'streamClosed':
       case 'portTried':
-      case 'hint':
+      case 'silence':
         this.#stepSwim(input, now);
         break;
       case 'join':

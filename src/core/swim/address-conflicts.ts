@@ -10,7 +10,7 @@ import { type Endpoint, sameEndpoint } from '../../model/endpoint.ts';
 import { encodePing } from '../../wire/memberlist/messages.ts';
 import type { SwimContext } from './context.ts';
 import type { Outbox } from './outbox.ts';
-import { sourceFields } from './prober.ts';
+import { sourceFields } from './pings.ts';
 
 /**
  * The number of pings, sent one probe timeout apart, before a member is considered unresponsive. With 10% packet loss

@@ -15,6 +15,8 @@ interface Entry {
 export interface BroadcastOptions {
   /** If set, the entry replaces any queued entry with this name. */
   readonly name?: string;
+  /** Whether the message originates at this node. */
+  readonly isOwn?: boolean;
   /**
    * Called once, when the entry leaves the queue. `complete` is true after its last transmission, and false if it was
    * replaced or pruned.
@@ -28,6 +30,7 @@ export interface BroadcastQueueLimits {
    * The maximum number of entries, beyond which the most transmitted are dropped. Serf's maximum queue depth is 4096.
    */
   readonly entriesMax: number;
+  readonly onAdded?: (bytes: Uint8Array, options: BroadcastOptions) => void;
 }
 
 /** Returns the number of times that a message is sent in a cluster of `memberCount` members (SWIM §4.1). */
@@ -60,6 +63,7 @@ export class BroadcastQueue {
   add(bytes: Uint8Array, options: BroadcastOptions = {}): void {
     assert(bytes.length > 0, 'an empty message must not be gossiped, because old peers crash on it');
     const { name, onFinished } = options;
+    this.#limits.onAdded?.(bytes, options);
     if (name !== undefined) {
       const older = this.#named.get(name);
       if (older !== undefined) this.#remove(older, false);

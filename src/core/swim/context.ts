@@ -11,7 +11,7 @@ import type { SwimStats } from '../../model/node/node-stats.ts';
 import type { GossipGuard } from '../../wire/memberlist/guard.ts';
 import { isHostIn } from '../../wire/memberlist/network.ts';
 import { Awareness } from './awareness.ts';
-import { BroadcastQueue } from './broadcast-queue.ts';
+import { type BroadcastOptions, BroadcastQueue } from './broadcast-queue.ts';
 import type { SwimConfig } from './config.ts';
 import { Keyring } from './keyring.ts';
 import { MemberTable } from './member-table.ts';
@@ -45,6 +45,10 @@ export class SwimContext {
   now: MonotonicMs = 0;
   effects: SwimEffect[] = [];
   isLeaving = false;
+  /** Whether a broadcast has been queued since the last tick. */
+  hasNews = false;
+  /** Those of these broadcasts that originate at this node, keyed by their name if they have one. */
+  readonly ownNews: Map<string | Uint8Array, Uint8Array> = new Map();
   #sequence = 0;
 
   constructor(options: SwimOptions) {
@@ -55,7 +59,8 @@ export class SwimContext {
     // All entries are named, so there is at most one per member, but entries for removed members may remain for a
     // while.
     const { retransmitMult, membersMax } = options.config;
-    this.queue = new BroadcastQueue({ retransmitMult, entriesMax: 2 * membersMax });
+    const onAdded = (message: Uint8Array, added: BroadcastOptions): void => this.onNews(message, added);
+    this.queue = new BroadcastQueue({ retransmitMult, entriesMax: 2 * membersMax, onAdded });
     this.awareness = new Awareness(options.config.awarenessMaxMultiplier);
     const { label, skipInboundLabelCheck, verifyIncoming, verifyOutgoing } = options.config;
     const keyring = new Keyring(options.config.keys, { verifyIncoming, verifyOutgoing });
@@ -73,6 +78,12 @@ export class SwimContext {
         return keyring.keys;
       },
     };
+  }
+
+  onNews(message: Uint8Array, { name, isOwn }: BroadcastOptions): void {
+    this.hasNews = true;
+    if (isOwn === true) this.ownNews.set(name ?? message, message);
+    else if (name !== undefined) this.ownNews.delete(name);
   }
 
   isSelf(name: string): boolean {

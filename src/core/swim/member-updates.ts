@@ -121,14 +121,15 @@ export class MemberUpdates {
   }
 
   /**
-   * Sends this node's metadata to every member without waiting for gossip. If a message is lost, gossip still delivers
-   * the update.
+   * Sends this node's metadata to every member, even if the budget for news is spent. If a message is lost, gossip
+   * still delivers the update.
    */
   sendSelfDirectly(): void {
-    const { table, isLeaving } = this.#context;
+    const { table, isLeaving, ownNews } = this.#context;
     const others = [...table.rows()].filter((row) => isPresent(row.state) && !this.#context.isSelf(row.name));
     if (isLeaving || others.length > DIRECT_MEMBERS_MAX) return;
-    for (const row of others) this.#outbox.send(row.endpoint, aliveMessage(this.self));
+    ownNews.delete(this.self.name);
+    this.#outbox.sendToAll(others.map(({ endpoint }) => endpoint), [aliveMessage(this.self)]);
   }
 
   /** Handles an alive claim (serf-wire.md 8.1). Port 0 means the default port. */
@@ -191,11 +192,13 @@ export class MemberUpdates {
       this.#refute(accusation.incarnation);
       return;
     }
-    const { config, now, queue, stats, table } = this.#context;
+    const { config, delegate, now, queue, stats, table } = this.#context;
     queue.add(encodeSuspect({ kind: 'suspect', ...accusation }), { name: row.name });
     row.incarnation = accusation.incarnation;
     table.setState(row, 'suspect', now);
-    row.suspicion = new Suspicion(accusation.from, suspicionSpan(config, table.size), now);
+    const span = suspicionSpan(config, table.size);
+    const minMs = Math.max(span.minMs, delegate.leaseMsOf?.(row.name) ?? 0);
+    row.suspicion = new Suspicion(accusation.from, { ...span, minMs, maxMs: Math.max(span.maxMs, minMs) }, now);
     this.#setDeadline(row, row.suspicion);
     stats.suspicions += 1;
     this.#context.emit({ kind: 'memberSuspected', member: toSwimMember(row), by: accusation.from });
@@ -217,7 +220,7 @@ export class MemberUpdates {
       return;
     }
     this.#endSuspicion(row);
-    const options = onSpread === undefined ? { name: row.name } : { name: row.name, onFinished: onSpread };
+    const options = { name: row.name, isOwn: from === undefined && !isSelf, ...(onSpread && { onFinished: onSpread }) };
     row.incarnation = accusation.incarnation;
     this.#context.table.setState(row, state, this.#context.now);
     this.#context.emit({ kind: 'memberLeft', member: toSwimMember(row) });
@@ -270,7 +273,7 @@ export class MemberUpdates {
     if (!this.#context.isLeaving) this.#refute(incarnation);
   }
 
-  /** Starts a suspicion on behalf of the prober or another layer. */
+  /** Starts a suspicion on behalf of the prober. */
   suspect(node: string): void {
     const row = this.#context.table.get(node);
     if (row === undefined || this.#context.isSelf(node)) return;
@@ -440,7 +443,7 @@ export class MemberUpdates {
     row.versions = claim.versions;
     table.setState(row, 'alive', now);
     if (this.#context.isSelf(row.name)) stats.incarnation = row.incarnation;
-    queue.add(aliveMessage(row), { name: row.name });
+    queue.add(aliveMessage(row), { name: row.name, isOwn: this.#context.isSelf(row.name) });
     if (before === 'suspect') this.#context.emit({ kind: 'memberRefuted', member: toSwimMember(row) });
     if (!isPresent(before)) this.#context.emit({ kind: 'memberJoined', member: toSwimMember(row) });
     else if (isMetaNew) this.#context.emit({ kind: 'memberUpdated', member: toSwimMember(row) });
@@ -458,7 +461,7 @@ export class MemberUpdates {
     stats.incarnation = this.#incarnation;
     stats.refutations += 1;
     awareness.apply(1);
-    queue.add(aliveMessage(self), { name: self.name });
+    queue.add(aliveMessage(self), { name: self.name, isOwn: true });
     this.#context.emit({ kind: 'refuted', incarnation: this.#incarnation });
   }
 

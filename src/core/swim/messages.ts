@@ -39,15 +39,15 @@ export type SwimInput =
    * member, and the reply does not wait for gossip.
    */
   | { readonly kind: 'leave'; readonly requestId: RequestId; readonly isDirect?: boolean }
-  /**
-   * The result of `tryPort`. `isRefused` is true if the host refused both the datagram and the connection, and false
-   * otherwise, including if it did not respond.
-   */
+  /** The result of `tryPort`. `isRefused` is false unless the host has refused everything that was sent. */
   | { readonly kind: 'portTried'; readonly sequence: number; readonly isRefused: boolean }
   /** Declares a member dead without notifying other members, which may know another process by the same name. */
   | { readonly kind: 'evict'; readonly node: string }
-  /** Another layer suspects a member, so a normal suspicion should start immediately. */
-  | { readonly kind: 'hint'; readonly node: string; readonly hint: 'suspect' };
+  /**
+   * This node leads the cluster, and a member whose lease ends at `until` has fallen silent (`silence-checks.ts`).
+   * Without `until`, that is no longer so.
+   */
+  | { readonly kind: 'silence'; readonly node: string; readonly until: MonotonicMs | undefined };
 
 export type SwimEffect =
   | { readonly kind: 'sendDatagram'; readonly to: Endpoint; readonly bytes: Uint8Array }
@@ -59,10 +59,10 @@ export type SwimEffect =
   /** Keeps the stream open even while it is idle, so that inactivity is not treated as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
   /**
-   * Checks whether a process is listening on the port. It sends the datagram, and opens a TCP connection if the
-   * datagram is refused. The result is reported with `portTried`.
+   * Checks whether a process is listening on the port. It opens a TCP connection, but with `bytes`, only after that
+   * datagram has been refused. The result is reported with `portTried`.
    */
-  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array }
+  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array | undefined }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: SwimOutcome };
 
 export type SwimOutcome =
@@ -240,6 +240,8 @@ export interface SwimDelegate {
    * - If `held` is this node, the claim is from an earlier run, and is refuted.
    */
   mayReclaim(held: SwimMember, claim: SwimClaim): boolean;
+  /** Returns the duration of the member's lease, or 0. A suspicion lasts at least that long. */
+  leaseMsOf?(name: string): number;
   /** Returns true if the member is a funknode, which supports extensions that Serf agents do not. */
   isFunknode(name: string): boolean;
   /**

@@ -12,7 +12,7 @@ import type { StreamId } from '../../model/ids.ts';
 import { encodePing, type Ping } from '../../wire/memberlist/messages.ts';
 import { isPresent } from './claim.ts';
 import type { SwimContext } from './context.ts';
-import { sourceFields } from './prober.ts';
+import { sourceFields } from './pings.ts';
 import type { Refusals } from './refusals.ts';
 import type { HeldStream, Streams } from './streams.ts';
 
@@ -79,7 +79,7 @@ export class Neighbors {
       onClosed: () => {
         if (this.#incomingStreams.get(name) !== stream) return;
         this.#incomingStreams.delete(name);
-        this.#refusals.doubt(name);
+        this.#refusals.doubt(name, true);
       },
     };
   }
@@ -117,12 +117,12 @@ export class Neighbors {
     const { config, now, table } = this.#context;
     const row = table.get(name);
     if (row === undefined) return undefined;
-    const onClosed = (): void => {
+    const onClosed = (wasOpen: boolean): void => {
       if (this.#next?.stream !== stream) return;
       if (this.#context.now - this.#next.since < 2 * config.tcpTimeoutMs)
         this.#avoided = { name, changedAt: row.changedAt };
       this.#next = undefined;
-      this.#refusals.doubt(name);
+      this.#refusals.doubt(name, wasOpen);
     };
     const ping: Ping = { kind: 'ping', node: name, sequence: this.#context.nextSequence(), ...sourceFields(config) };
     const stream = this.#streams.hold(row.endpoint, encodePing({ ...ping, isHeld: true }), { onClosed });

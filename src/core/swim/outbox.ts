@@ -28,22 +28,51 @@ export class Outbox {
   /** Sends `message`, followed by as many updates as fit in the packet. */
   sendWithUpdates(to: Endpoint, message: Uint8Array): void {
     const used = message.length + COMPOUND_PART_BYTES;
-    this.#sendAll(to, [message, ...this.#takeUpdates(this.#space() - used)]);
+    this.sendToAll([to], [message, ...this.#takeUpdates(this.#space() - used)]);
   }
 
   /** Sends `messages` in one packet, without piggybacked updates. */
   send(to: Endpoint, ...messages: readonly Uint8Array[]): void {
-    this.#sendAll(to, messages);
+    this.sendToAll([to], messages);
   }
 
   /** Encodes `message` as one packet, for sending through another socket. */
   packet(to: Endpoint, message: Uint8Array): Uint8Array {
     const [packet] = packMessages([message]);
-    return this.#encode(to, present(packet, 'one message must produce exactly one packet'));
+    const only = present(packet, 'one message must produce exactly one packet');
+    return this.#count(this.#encode(only, this.#hasChecksums(to)));
   }
 
   get hasUpdates(): boolean {
     return this.#context.queue.size > 0 || this.#context.delegate.hasBroadcasts();
+  }
+
+  /** Groups `messages`, in order, so that each group fits in one packet. */
+  batches(messages: Iterable<Uint8Array>): Uint8Array[][] {
+    const batches: Uint8Array[][] = [];
+    let free = 0;
+    for (const message of messages) {
+      if (message.length + COMPOUND_PART_BYTES > free) {
+        batches.push([]);
+        free = this.#space();
+      }
+      batches.at(-1)?.push(message);
+      free -= message.length + COMPOUND_PART_BYTES;
+    }
+    return batches;
+  }
+
+  /** Sends the same messages to several members, without piggybacked updates. They are encoded only once. */
+  sendToAll(targets: readonly Endpoint[], messages: readonly Uint8Array[]): void {
+    for (const packet of packMessages(messages)) {
+      const encoded = new Map<boolean, Uint8Array>();
+      for (const to of targets) {
+        const checksum = this.#hasChecksums(to);
+        const bytes = encoded.get(checksum) ?? this.#encode(packet, checksum);
+        encoded.set(checksum, bytes);
+        this.#context.effects.push({ kind: 'sendDatagram', to, bytes: this.#count(bytes) });
+      }
+    }
   }
 
   /** Sends updates to a few random members (serf-wire.md 10.3). Each target counts as one transmission. */
@@ -56,7 +85,7 @@ export class Outbox {
     for (const row of table.pick(config.gossipNodes, isTarget)) {
       const updates = this.#takeUpdates(this.#space());
       if (updates.length === 0) return;
-      this.#sendAll(row.endpoint, updates);
+      this.sendToAll([row.endpoint], updates);
     }
   }
 
@@ -81,16 +110,18 @@ export class Outbox {
     return updates;
   }
 
-  #sendAll(to: Endpoint, messages: readonly Uint8Array[]): void {
-    for (const packet of packMessages(messages))
-      this.#context.effects.push({ kind: 'sendDatagram', to, bytes: this.#encode(to, packet) });
+  /** Unknown peers may not understand checksums. */
+  #hasChecksums(peer: Endpoint): boolean {
+    return (this.#context.table.at(peer)?.versions[1] ?? 0) >= CRC_VERSION;
   }
 
-  #encode(to: Endpoint, packet: Uint8Array): Uint8Array {
-    const { config, guard, random, stats, table } = this.#context;
-    // Unknown peers may not understand checksums.
-    const checksum = (table.at(to)?.versions[1] ?? 0) >= CRC_VERSION;
-    const bytes = guardPacket(encodePacket(packet, { compression: config.compression, checksum }), guard, random);
+  #encode(packet: Uint8Array, checksum: boolean): Uint8Array {
+    const { config, guard, random } = this.#context;
+    return guardPacket(encodePacket(packet, { compression: config.compression, checksum }), guard, random);
+  }
+
+  #count(bytes: Uint8Array): Uint8Array {
+    const { stats } = this.#context;
     stats.packetsSent += 1;
     stats.bytesSent += bytes.length;
     return bytes;

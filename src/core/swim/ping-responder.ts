@@ -9,7 +9,7 @@ import type { IndirectPing, Ping, SourceFields } from '../../wire/memberlist/mes
 import { sameAddress } from './claim.ts';
 import type { SwimContext } from './context.ts';
 import type { Outbox } from './outbox.ts';
-import { sourceFields } from './prober.ts';
+import { sourceFields } from './pings.ts';
 
 /**
  * The maximum number of pending indirect pings. Each member requests at most one per probe interval, so the limit is

@@ -9,27 +9,23 @@
 import { assert, present } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { randomBetween } from '../../base/random.ts';
-import { parseIpAddress } from '../../wire/memberlist/address.ts';
 import {
   type Ack,
-  encodeIndirectPing,
   encodePing,
   encodeSuspect,
   type Ping,
-  type SourceFields,
 } from '../../wire/memberlist/messages.ts';
 import { isPresent } from './claim.ts';
-import type { SwimConfig } from './config.ts';
 import type { SwimContext } from './context.ts';
 import type { MemberUpdates } from './member-updates.ts';
 import { type Row, toSwimMember } from './member-table.ts';
 import type { Outbox } from './outbox.ts';
+import { indirectPingFor, sourceFields, supportsNacks } from './pings.ts';
 import type { Refusals } from './refusals.ts';
 import type { StreamClient, Streams } from './streams.ts';
 
-/** Peers support these features if their maximum memberlist version is at least this high (serf-wire.md 3.1). */
+/** Peers answer pings over TCP if their maximum memberlist version is at least this high (serf-wire.md 3.1). */
 const TCP_PING_VERSION = 3;
-const NACK_VERSION = 4;
 
 /**
  * While a ping is outstanding, the prober wakes up periodically to detect whether this process has been paused. The
@@ -65,12 +61,6 @@ export interface ProberDependencies {
   readonly outbox: Outbox;
   readonly streams: Streams;
   readonly refusals: Refusals;
-}
-
-/** Returns the sender fields for this node's pings. */
-export function sourceFields(config: SwimConfig): SourceFields {
-  const { advertise, name } = config;
-  return { sourceAddress: parseIpAddress(advertise.host), sourcePort: advertise.port, sourceNode: name };
 }
 
 export class Prober {
@@ -191,17 +181,10 @@ export class Prober {
       return other.state === 'alive' && other !== row && !this.#context.isSelf(other.name);
     };
     for (const helper of table.pick(config.indirectChecks, isHelper)) {
-      const nack = (helper.versions[1] ?? 0) >= NACK_VERSION;
+      const nack = supportsNacks(helper);
       if (nack) probe.nacksExpected += 1;
       stats.indirectProbes += 1;
-      const request = encodeIndirectPing({
-        ...ping,
-        kind: 'indirectPing',
-        target: row.addressBytes,
-        port: row.port,
-        nack,
-      });
-      this.#dependencies.outbox.sendWithUpdates(helper.endpoint, request);
+      this.#dependencies.outbox.sendWithUpdates(helper.endpoint, indirectPingFor(row, ping.sequence, config, { nack }));
     }
     if (!config.tcpPing || (row.versions[1] ?? 0) < TCP_PING_VERSION) return;
     const client: StreamClient = {
@@ -211,7 +194,7 @@ export class Prober {
       // A failure before the timeout means that the host responded, possibly by refusing the connection. The probe
       // still ends at its own deadline.
       onFailed: () => {
-        if (this.#context.now < probe.until) this.#dependencies.refusals.doubt(row.name);
+        if (this.#context.now < probe.until) this.#dependencies.refusals.doubt(row.name, false);
       },
     };
     this.#dependencies.streams.open(row.endpoint, encodePing(ping), { client, deadline: probe.until });

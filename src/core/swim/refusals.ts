@@ -7,29 +7,29 @@
  * node. Two members must therefore observe it:
  *
  * ```
- * doubted --refused--> refused --still refused after `refusalMs`--> others check --one is also refused--> dead
+ * doubted --refused--> silent for `refusalMs` --TCP refused--> others check --one is also refused--> dead
  * ```
  *
- * - A check starts when a connection to the member breaks, or when the member misses a probe and refuses TCP.
- * - Other members are asked to check with an indirect ping that has an extra field. Serf agents, and members that can
- *   reach the target, simply forward its ack.
- * - Any response from the member ends the check. A timeout is inconclusive, and is left to the normal suspicion
- *   mechanism.
+ * - If an established connection to the member has closed, TCP was getting through, so that counts as the first
+ *   refusal. The check then does not depend on ICMP, which Linux limits and firewalls drop.
+ * - If the member has missed a probe and refuses TCP, a firewall may always have done so. UDP must be refused too.
+ * - Meanwhile, the member is pinged directly and through others. Any response ends the check.
+ * - Other members are asked to check with an indirect ping that has an extra field, which Serf agents ignore.
+ * - A timeout is inconclusive, and is left to the normal suspicion mechanism.
  *
  * This does not use any timers or packets unless a check is in progress.
  */
-import { assert } from '../../base/assert.ts';
+import { assert, present } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import { encodeDead, encodeIndirectPing, encodePing } from '../../wire/memberlist/messages.ts';
 import type { AddressConflicts } from './address-conflicts.ts';
 import { isPresent } from './claim.ts';
 import type { SwimContext } from './context.ts';
 import type { MemberUpdates } from './member-updates.ts';
 import type { Row } from './member-table.ts';
 import type { Outbox } from './outbox.ts';
-import { sourceFields } from './prober.ts';
+import { indirectPingFor, pingFor } from './pings.ts';
 
 /** The maximum number of concurrent checks, which limits the work that forged requests can cause. */
 const CHECKS_MAX = 64;
@@ -38,11 +38,10 @@ const CHECKS_MAX = 64;
  * in each direction, the chance of losing all three is 1 in 150.
  */
 const TRIES = 3;
-/** The number of times that other members are asked to check, and the interval between those rounds. */
+/** The number of times that other members are asked to check. */
 const ROUNDS = 4;
+/** The interval between those rounds, and between the pings before them. */
 const ROUND_MS = 250;
-/** The maximum number of members that are notified of a death directly. All others learn of it through gossip. */
-const NOTIFIED_MAX = 64;
 
 interface RefusalCheck {
   readonly row: Row;
@@ -50,13 +49,13 @@ interface RefusalCheck {
   readonly endpoint: Endpoint;
   /** Whether another member has already seen refusals for `refusalMs`, in which case a single refusal is enough. */
   readonly isConfirmation: boolean;
-  /** The time at which the first refused probe was sent. */
+  /** The time at which the connection closed, or the first refused probe was sent. */
   refusedSince: MonotonicMs | undefined;
   tries: number;
   rounds: number;
   requestedAt: MonotonicMs;
-  /** The sequence number of the last ping. An ack for it ends the check. */
-  sequence: number;
+  /** The sequence number of its pings. An ack for it ends the check. */
+  readonly sequence: number;
 }
 
 export interface RefusalsDependencies {
@@ -83,8 +82,15 @@ export class Refusals {
   }
 
   /** Starts a check because there are signs that the member's process has exited. */
-  doubt(name: string): void {
-    this.#begin(name, false);
+  doubt(name: string, hasClosedConnection: boolean): void {
+    const fresh = this.#begin(name, false);
+    if (fresh === undefined) return;
+    if (!hasClosedConnection) this.#probePort(fresh);
+    else {
+      fresh.refusedSince = this.#context.now;
+      this.#ping(fresh);
+      this.#wait(fresh);
+    }
   }
 
   isBeingChecked(name: string): boolean {
@@ -97,7 +103,8 @@ export class Refusals {
   confirm(name: string): void {
     const known = this.#checks.get(name);
     if (known !== undefined && !known.isConfirmation) this.#end(known);
-    this.#begin(name, true);
+    const fresh = this.#begin(name, true);
+    if (fresh !== undefined) this.#probePort(fresh);
   }
 
   /**
@@ -112,11 +119,10 @@ export class Refusals {
     return true;
   }
 
-  /** Handles the result of a port probe. `isRefused` is true if both UDP and TCP were refused. */
+  /** Handles the result of a port probe. */
   onPortTried(sequence: number, isRefused: boolean): void {
     const open = this.#bySequence.get(sequence);
     if (open === undefined) return;
-    const { config } = this.#context;
     if (!this.#isOpen(open)) this.#end(open);
     else if (!isRefused) {
       if (open.tries < TRIES) this.#probePort(open);
@@ -124,8 +130,12 @@ export class Refusals {
     } else if (open.isConfirmation) this.#declareDead(open);
     else if (open.refusedSince === undefined) {
       open.refusedSince = open.requestedAt;
-      this.#deadlines.set(open.row.name, open.requestedAt + config.refusalMs);
-    } else this.#requestConfirmations(open);
+      this.#wait(open);
+    } else {
+      open.rounds += 1;
+      this.#deadlines.set(open.row.name, this.#context.now + ROUND_MS);
+      this.#pingThroughOthers(open, true);
+    }
   }
 
   tick(): void {
@@ -138,7 +148,12 @@ export class Refusals {
         continue;
       }
       due.tries = 0;
-      this.#probePort(due);
+      this.#ping(due);
+      if (now >= this.#waitUntil(due)) this.#probePort(due);
+      else {
+        this.#pingThroughOthers(due, false);
+        this.#wait(due);
+      }
     }
   }
 
@@ -150,7 +165,7 @@ export class Refusals {
     assert(this.#checks.size <= CHECKS_MAX, 'the number of refusal checks must not exceed its limit');
     assert(
       this.#checks.size === this.#bySequence.size,
-      'every check of a refused connection must have exactly one outstanding ping',
+      'every check of a refused connection must have a sequence number',
     );
     assert(
       this.#deadlines.size <= this.#checks.size,
@@ -158,13 +173,13 @@ export class Refusals {
     );
   }
 
-  #begin(name: string, isConfirmation: boolean): void {
+  #begin(name: string, isConfirmation: boolean): RefusalCheck | undefined {
     const { config, isLeaving, table } = this.#context;
     const row = table.get(name);
     const isPresentPeer = row !== undefined && isPresent(row.state) && !this.#context.isSelf(name);
-    if (!isPresentPeer || isLeaving) return;
+    if (!isPresentPeer || isLeaving) return undefined;
     const isEnabled = config.tcpPing && config.refusalMs !== 0;
-    if (!isEnabled || this.#checks.has(name) || this.#checks.size >= CHECKS_MAX) return;
+    if (!isEnabled || this.#checks.has(name) || this.#checks.size >= CHECKS_MAX) return undefined;
     const { endpoint } = row;
     const fresh: RefusalCheck = {
       row,
@@ -174,10 +189,11 @@ export class Refusals {
       tries: 0,
       rounds: 0,
       requestedAt: 0,
-      sequence: 0,
+      sequence: this.#context.nextSequence(),
     };
     this.#checks.set(name, fresh);
-    this.#probePort(fresh);
+    this.#bySequence.set(fresh.sequence, fresh);
+    return fresh;
   }
 
   /**
@@ -191,44 +207,44 @@ export class Refusals {
     return isSame && isPresent(row.state) && !isLeaving && !this.#dependencies.checks.isUnderWay(row.name);
   }
 
-  #probePort(open: RefusalCheck): void {
-    const { config, effects, now } = this.#context;
-    const { endpoint, row } = open;
-    this.#bySequence.delete(open.sequence);
-    open.sequence = this.#context.nextSequence();
-    this.#bySequence.set(open.sequence, open);
-    open.tries += 1;
-    open.requestedAt = now;
-    const ping = encodePing({ kind: 'ping', node: row.name, sequence: open.sequence, ...sourceFields(config) });
-    const bytes = this.#dependencies.outbox.packet(endpoint, ping);
-    effects.push({ kind: 'tryPort', sequence: open.sequence, to: endpoint, bytes });
+  #waitUntil({ refusedSince }: RefusalCheck): MonotonicMs {
+    return present(refusedSince, 'only a check that was refused may wait') + this.#context.config.refusalMs;
   }
 
-  #requestConfirmations(open: RefusalCheck): void {
-    const { config, delegate, now, stats, table } = this.#context;
-    const { row, sequence } = open;
-    open.rounds += 1;
-    this.#deadlines.set(row.name, now + ROUND_MS);
+  #wait(open: RefusalCheck): void {
+    this.#deadlines.set(open.row.name, Math.min(this.#context.now + ROUND_MS, this.#waitUntil(open)));
+  }
+
+  #probePort(open: RefusalCheck): void {
+    const { config, effects, now } = this.#context;
+    const { endpoint: to, row, sequence } = open;
+    open.tries += 1;
+    open.requestedAt = now;
+    const isFirst = open.refusedSince === undefined && !open.isConfirmation;
+    const bytes = isFirst ? this.#dependencies.outbox.packet(to, pingFor(row, sequence, config)) : undefined;
+    effects.push({ kind: 'tryPort', sequence, to, bytes });
+  }
+
+  #ping({ endpoint, row, sequence }: RefusalCheck): void {
+    this.#dependencies.outbox.send(endpoint, pingFor(row, sequence, this.#context.config));
+  }
+
+  /** With `isRefused`, a funknode member also checks the port itself. */
+  #pingThroughOthers({ row, sequence }: RefusalCheck, isRefused: boolean): void {
+    const { config, delegate, stats, table } = this.#context;
     const isOther = (other: Row): boolean =>
       other.state === 'alive' && other !== row && !this.#context.isSelf(other.name);
     const others = table.pick(config.indirectChecks, (other) => isOther(other) && delegate.isFunknode(other.name));
     for (const other of others.length > 0 ? others : table.pick(config.indirectChecks, isOther)) {
       stats.indirectProbes += 1;
-      const ping = { node: row.name, sequence, target: row.addressBytes, port: row.port, ...sourceFields(config) };
-      const request = encodeIndirectPing({ kind: 'indirectPing', ...ping, nack: false, isRefused: true });
-      this.#dependencies.outbox.send(other.endpoint, request);
+      this.#dependencies.outbox.send(other.endpoint, indirectPingFor(row, sequence, config, { nack: false, isRefused }));
     }
   }
 
   #declareDead(open: RefusalCheck): void {
-    const { config, table } = this.#context;
     const { name: node, incarnation } = open.row;
     this.#end(open);
-    const accusation = { node, incarnation, from: config.name };
-    this.#dependencies.memberUpdates.onDead(accusation, undefined);
-    const message = encodeDead({ kind: 'dead', ...accusation });
-    const isOther = (row: Row): boolean => isPresent(row.state) && !this.#context.isSelf(row.name);
-    for (const { endpoint } of table.pick(NOTIFIED_MAX, isOther)) this.#dependencies.outbox.send(endpoint, message);
+    this.#dependencies.memberUpdates.onDead({ node, incarnation, from: this.#context.config.name }, undefined);
   }
 
   #end(ended: RefusalCheck): void {

@@ -35,7 +35,8 @@ export interface StreamServer {
 /** A stream that is held open, without any traffic, until one side closes it. */
 export interface HeldStream {
   /** Called when the stream is closed or fails, unless it was closed with {@link Streams.end}. */
-  onClosed(): void;
+  /** `wasOpen` is false if the connection could not be established. */
+  onClosed(wasOpen: boolean): void;
 }
 
 export interface StreamResponse {
@@ -113,7 +114,7 @@ export class Streams {
 
   /** Opens a stream that stays open after `message` has been sent. */
   hold(to: Endpoint, message: Uint8Array, held: HeldStream): StreamId {
-    const onClosed = (): void => held.onClosed();
+    const onClosed = (): void => held.onClosed(false);
     const id = this.open(to, message, { client: { onMessage: onClosed, onFailed: onClosed } });
     present(this.#streams.get(id), 'a newly opened stream must be registered').held = held;
     return id;
@@ -180,7 +181,7 @@ export class Streams {
     const stream = this.#streams.get(id);
     if (stream === undefined) return;
     this.#forget(stream);
-    if (stream.held !== undefined) stream.held.onClosed();
+    if (stream.held !== undefined) stream.held.onClosed(stream.isOpen);
     else if (stream.request !== undefined) stream.request.client.onFailed(error ?? CLOSED_WITHOUT_RESPONSE);
     else if (!stream.decoder.isEmpty) this.#context.drop('streamCutOff', stream.peer);
   }

@@ -7,8 +7,8 @@
  *
  * One member is pinged in every probe interval. If there is no ack, the member is pinged through other members and over
  * TCP, then suspected, and finally declared dead unless it refutes in time (prober, suspicion). Membership updates are
- * piggybacked on all of these packets, and are also sent on each gossip tick (outbox, broadcast-queue). Periodically,
- * two nodes exchange their full state (push-pull). Start reading at `member-updates.ts`, which defines the member
+ * piggybacked on all of these packets, and are also sent at once and on each gossip tick (gossip-rounds, broadcast-queue).
+ * Periodically, two nodes exchange their full state (push-pull). Start reading at `member-updates.ts`, which defines the member
  * states.
  *
  * For SWIM, see Das, Gupta and Motivala, DSN 2002. For Lifeguard, see Dadgar, Phillips and Currey, 2017. For the wire
@@ -22,7 +22,6 @@
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { assert, unreachable } from '../../base/assert.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
-import { randomBetween } from '../../base/random.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { RequestId } from '../../model/ids.ts';
 import type { SwimStats } from '../../model/node/node-stats.ts';
@@ -31,6 +30,7 @@ import type { Alive, DatagramMessage, Dead, Suspect } from '../../wire/memberlis
 import { decodePacket } from '../../wire/memberlist/packet.ts';
 import { encodeStreamUser, type StreamMessage } from '../../wire/memberlist/stream.ts';
 import { PingResponder } from './ping-responder.ts';
+import type { BroadcastOptions } from './broadcast-queue.ts';
 import { isPresent } from './claim.ts';
 import { validateSwimConfig } from './config.ts';
 import { SwimContext } from './context.ts';
@@ -41,11 +41,13 @@ import { MemberUpdates } from './member-updates.ts';
 import type { Accusation } from './member-updates.ts';
 import type { SwimClaim, SwimEffect, SwimInput, SwimMember, SwimRequest } from './messages.ts';
 import { AddressConflicts } from './address-conflicts.ts';
+import { GossipRounds } from './gossip-rounds.ts';
 import { Neighbors } from './neighbors.ts';
 import { Outbox } from './outbox.ts';
 import { Prober } from './prober.ts';
 import { PushPulls } from './push-pull.ts';
 import { Refusals } from './refusals.ts';
+import { SilenceChecks } from './silence-checks.ts';
 import { Streams } from './streams.ts';
 import { Tombstones } from './tombstones.ts';
 
@@ -66,8 +68,9 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   readonly #pushPulls: PushPulls;
   readonly #refusals: Refusals;
   readonly #neighbors: Neighbors;
+  readonly #silences: SilenceChecks;
+  readonly #rounds: GossipRounds;
   #isStarted = false;
-  #gossipAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** The pending leave requests, and their deadline. */
   #leaves: RequestId[] = [];
   #leaveUntil: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -89,6 +92,8 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
       checks: this.#addressConflicts,
       tombstones: this.#tombstones,
     });
+    this.#rounds = new GossipRounds(this.#context, this.#outbox);
+    this.#silences = new SilenceChecks(this.#context, this.#outbox, this.#memberUpdates);
     this.#pingResponder = new PingResponder(this.#context, this.#outbox);
     this.#refusals = new Refusals(this.#context, {
       memberUpdates: this.#memberUpdates,
@@ -195,6 +200,11 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     this.#context.effects = outer;
   }
 
+  /** Reports that the layer above has queued a broadcast. */
+  onBroadcast(bytes: Uint8Array, { isOwn = false }: BroadcastOptions): void {
+    this.#context.onNews(isOwn ? encodeUser(bytes) : bytes, { isOwn });
+  }
+
   /** Returns true if the process at `peer` has accepted a stream from this node but has not responded yet. */
   awaitsResponseFrom(peer: Endpoint): boolean {
     return this.#streams.awaitsResponseFrom(peer);
@@ -252,8 +262,9 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
       case 'evict':
         this.#memberUpdates.evict(input.node);
         break;
-      case 'hint':
-        this.#memberUpdates.suspect(input.node);
+      case 'silence':
+        if (input.until === undefined) this.#silences.end(input.node);
+        else this.#silences.begin(input.node, input.until);
         break;
       default:
         unreachable(input);
@@ -269,25 +280,19 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     this.#addressConflicts.tick();
     this.#tombstones.tick();
     this.#refusals.tick();
+    this.#silences.tick();
     this.#prober.tick();
     this.#memberUpdates.tick();
     this.#pushPulls.tick();
-    if (this.#gossipAt <= now && this.#outbox.hasUpdates) {
-      this.#gossipAt = now + this.#context.config.gossipIntervalMs;
-      this.#outbox.gossip();
-    }
+    this.#rounds.tick();
     // Finish the leave if no other member remains, so that nodes that stop together do not wait for each other.
     if (this.#leaves.length > 0 && this.#context.table.presentCount === 0) this.#endLeave(true);
     if (this.#leaveUntil <= now) this.#endLeave(false);
     this.#neighbors.settle();
   }
 
-  /**
-   * Returns the time of the next tick. The node skips gossip ticks while it has no updates to send, without shifting
-   * the schedule of later ticks.
-   */
   nextDeadline(): MonotonicMs {
-    return this.#outbox.hasUpdates ? Math.min(this.#gossipAt, this.#earliestDeadline()) : this.#earliestDeadline();
+    return Math.min(this.#rounds.nextDeadline(), this.#earliestDeadline());
   }
 
   check(): void {
@@ -298,6 +303,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     this.#addressConflicts.check();
     this.#tombstones.check();
     this.#refusals.check();
+    this.#silences.check();
     this.#neighbors.check();
     this.#prober.check();
     if (this.#isStarted) this.#memberUpdates.check();
@@ -316,6 +322,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
       this.#addressConflicts.nextDeadline(),
       this.#tombstones.nextDeadline(),
       this.#refusals.nextDeadline(),
+      this.#silences.nextDeadline(),
       this.#prober.nextDeadline(),
       this.#memberUpdates.nextDeadline(),
       this.#pushPulls.nextDeadline(),
@@ -326,14 +333,13 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   #enter(now: MonotonicMs, effects: SwimEffect[]): void {
     // Also compare with the time of the last turn, so that a pause is counted only once when several inputs follow it.
     const lateMs = now - Math.max(this.#earliestDeadline(), this.#context.now);
-    const { gossipIntervalMs } = this.#context.config;
-    if (this.#gossipAt < now && !this.#outbox.hasUpdates)
-      this.#gossipAt += Math.ceil((now - this.#gossipAt) / gossipIntervalMs) * gossipIntervalMs;
     this.#context.now = now;
     this.#context.effects = effects;
+    this.#rounds.skipIdleTicks();
     if (lateMs <= this.#context.config.stallMs) return;
     this.#memberUpdates.postpone(lateMs);
     this.#prober.postpone(lateMs);
+    this.#silences.postpone(lateMs);
     this.#pingResponder.postpone(lateMs);
     this.#addressConflicts.postpone(lateMs);
     this.#tombstones.postpone(lateMs);
@@ -344,11 +350,10 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   #start(meta: Uint8Array): void {
     assert(!this.#isStarted, 'a node must start only once');
     this.#isStarted = true;
-    const { config, now, random } = this.#context;
     this.#memberUpdates.announceSelf(meta);
     this.#prober.start();
     this.#pushPulls.start();
-    this.#gossipAt = now + randomBetween(random, 0, config.gossipIntervalMs);
+    this.#rounds.start();
   }
 
   /** Ignores packets and streams that arrive before `start`. Peers will retry them. */
@@ -372,7 +377,9 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     const { messages, failures } = decodePacket(bytes, this.#context.guard);
     for (const message of messages) this.#onMessage(message, from);
     for (const failure of failures) this.#context.drop(failure.reason, from);
-    if (messages.length > 0) this.#memberUpdates.onContact(from);
+    if (messages.length === 0) return;
+    this.#memberUpdates.onContact(from);
+    this.#silences.onContact(from);
   }
 
   #onMessage(message: DatagramMessage, from: Endpoint): void {
@@ -388,10 +395,10 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
         // Late acks are normal, including acks for indirect pings whose requester has already been sent a nack.
         if (this.#prober.onAck(message) || this.#addressConflicts.onAck(message.sequence)) return;
         if (this.#tombstones.onAck(message.sequence) || this.#refusals.onAck(message.sequence)) return;
-        this.#pingResponder.onAck(message.sequence);
+        if (!this.#silences.onAck(message.sequence)) this.#pingResponder.onAck(message.sequence);
         return;
       case 'nack':
-        this.#prober.onNack(message.sequence);
+        if (!this.#prober.onNack(message.sequence)) this.#silences.onNack(message.sequence);
         return;
       case 'suspect':
         this.#memberUpdates.onSuspect(toAccusation(message), from);

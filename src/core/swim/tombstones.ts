@@ -24,7 +24,7 @@ import type { SwimContext } from './context.ts';
 import { endpointFromBytes, type Row } from './member-table.ts';
 import type { SwimClaim } from './messages.ts';
 import type { Outbox } from './outbox.ts';
-import { sourceFields } from './prober.ts';
+import { sourceFields } from './pings.ts';
 import type { Streams } from './streams.ts';
 
 /**

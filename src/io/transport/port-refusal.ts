@@ -1,6 +1,6 @@
 /**
  * Checks whether a process is listening on a port on another machine, by testing whether that machine's kernel refuses
- * both UDP and TCP.
+ * traffic to it.
  */
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
@@ -16,13 +16,13 @@ const REFUSAL_TIMEOUT_MS = 300;
 interface PortProbe {
   readonly to: Endpoint;
   /** A ping packet. If a process is listening, it sends its response to this node's own port. */
-  readonly bytes: Uint8Array;
+  readonly bytes: Uint8Array | undefined;
 }
 
-/** Resolves with true only if both UDP and TCP are refused. `from` is the local address. Never rejects. */
+/** Resolves with true only if TCP is refused, and with `bytes`, UDP too. `from` is the local address. Never rejects. */
 export async function isPortRefused({ to, bytes }: PortProbe, from: string): Promise<boolean> {
   // Probe UDP first, so that a live process never receives an empty TCP connection.
-  return (await isDatagramRefused(to, bytes, from)) && (await isConnectionRefused(to, from));
+  return (bytes === undefined || (await isDatagramRefused(to, bytes, from))) && (await isConnectionRefused(to, from));
 }
 
 /**

@@ -13,7 +13,7 @@ interface Warning {
 
 function watch(settings: Partial<Omit<SerfConfig, 'swim'>>, memberCount: number) {
   const config = serfConfig({ ...settings, swim: { name: 'a', advertise: { host: '10.0.0.1', port: 7946 } } });
-  const broadcasts = new Broadcasts(config);
+  const broadcasts = new Broadcasts(config, () => undefined);
   const warnings: Warning[] = [];
   const watched = new QueueWatch({
     config,

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { encodeSuspect } from '../../../src/wire/memberlist/messages.ts';
 import { suspicionMinMs } from '../../../src/core/swim/suspicion.ts';
 import { alive, SwimHarness, suspect } from './harness.ts';
 import { RecordedWorld } from './recorded-world.ts';
@@ -64,7 +65,8 @@ describe('a suspect', () => {
     assert.ok(n3 !== undefined);
     network.give(n3, { kind: 'setMeta', meta: Uint8Array.of(99) });
     network.run(5_000);
-    network.give(n1, { kind: 'hint', node: 'n3', hint: 'suspect' });
+    const bytes = encodeSuspect({ kind: 'suspect', node: 'n3', incarnation: 1, from: 'n1' });
+    network.give(n1, { kind: 'datagram', from: n1.address, bytes });
     assert.equal(n1.swim.member('n3')?.state, 'suspect');
     network.run(20_000);
     network.heal();

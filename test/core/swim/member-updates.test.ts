@@ -277,15 +277,6 @@ describe('a suspect message (8.2)', () => {
     assert.equal(bench.stateOf(2), 'alive@2');
     assert.deepEqual(bench.eventKinds(), ['memberRefuted n2']);
   });
-
-  it("is raised in the local node's name after a hint from another layer", () => {
-    const bench = new SwimHarness().withMembers(3);
-    bench.step({ kind: 'hint', node: 'n2', hint: 'suspect' });
-    bench.step({ kind: 'hint', node: 'n1', hint: 'suspect' });
-    bench.step({ kind: 'hint', node: 'n99', hint: 'suspect' });
-    assert.deepEqual(bench.eventKinds(), ['memberSuspected n2']);
-    assert.deepEqual(bench.gossipAbout('n2'), suspect(2, 1, 'n1'));
-  });
 });
 
 describe('a dead message (8.3)', () => {

@@ -19,7 +19,7 @@ export class Fingerprint {
     this.#word(Math.floor(micros / 0x1_0000_0000));
     for (let i = 0; i < node.length; i++) this.#byte(node.charCodeAt(i));
     this.#byte(effect.kind.length);
-    if ('bytes' in effect) for (const byte of effect.bytes) this.#byte(byte);
+    if ('bytes' in effect) for (const byte of effect.bytes ?? []) this.#byte(byte);
     if ('stream' in effect) this.#word(effect.stream);
     if ('to' in effect) for (let i = 0; i < effect.to.host.length; i++) this.#byte(effect.to.host.charCodeAt(i));
   }

@@ -276,8 +276,8 @@ export abstract class GossipNetwork<
    * refusals can be lost.
    */
   #tryPort(from: Node, { sequence, to, bytes }: Extract<NetworkEffect, { readonly kind: 'tryPort' }>): void {
-    this.#send(from, to, bytes);
-    const isHeard = Array.from({ length: 4 }, () => !this.#isLost()).every(Boolean);
+    if (bytes !== undefined) this.#send(from, to, bytes);
+    const isHeard = Array.from({ length: bytes === undefined ? 2 : 4 }, () => !this.#isLost()).every(Boolean);
     const target = this.#byEndpoint.get(formatEndpoint(to));
     const isRefused = isHeard && (target === undefined || this.#isRejected(from, target));
     const afterMs = isRefused ? 4 * this.#delay() : ASK_MS;

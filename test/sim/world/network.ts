@@ -137,7 +137,7 @@ export class Network {
    * Any packet of the refusals can be lost.
    */
   tryPort(from: SimulatedProcess, { sequence, to, bytes }: Extract<ClusterEffect, { kind: 'tryPort' }>): void {
-    this.send(from, 'gossip', to, bytes);
+    if (bytes !== undefined) this.send(from, 'gossip', to, bytes);
     const isRefused = this.listenerAt('gossip', to) === undefined && !this.isLost() && !this.isLost();
     const afterMs = isRefused ? 2 * (this.delay() + this.delay()) : ASK_MS;
     this.#host.at(this.#host.now + afterMs, () => from.receive({ kind: 'portTried', sequence, isRefused }));

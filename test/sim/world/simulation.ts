@@ -379,7 +379,7 @@ export class Simulation implements ProcessHost {
 
   onEffect(process: SimulatedProcess, effect: ClusterEffect): void {
     const code = process.machine * 32 + effect.kind.length;
-    if ('bytes' in effect) this.trace.mixBytes(code, effect.bytes);
+    if ('bytes' in effect && effect.bytes !== undefined) this.trace.mixBytes(code, effect.bytes);
     else this.trace.mix(code, Math.round(this.now * 1_000));
     if (!this.trace.isVerbose || effect.kind === 'notify') return;
     if (effect.kind === 'sendPeer') this.note(`  ${process.name} > ${effect.to} ${effect.bytes.length} bytes`);
@@ -518,7 +518,7 @@ function formatEffect(effect: ClusterEffect): string {
   }
   if (effect.kind === 'saveSnapshot') return ` through ${effect.meta.lastLog.index}, kept from ${effect.keepFrom}`;
   if (effect.kind === 'installSnapshot') return ` through ${effect.meta.lastLog.index}`;
-  return 'bytes' in effect ? ` ${effect.bytes.length} bytes` : '';
+  return 'bytes' in effect && effect.bytes !== undefined ? ` ${effect.bytes.length} bytes` : '';
 }
 
 /** Formats an event as one line if it is relevant to the `--story` output. */

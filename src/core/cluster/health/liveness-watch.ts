@@ -1,4 +1,4 @@
-/** Chooses which members to probe for liveness, and notifies the sharding driver when one is dead. */
+/** Chooses which members to probe for liveness, and notifies the sharding driver and gossip when one is silent. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
 import { type Endpoint, formatEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
@@ -10,11 +10,13 @@ import type { LivenessEffect, LivenessInput } from '../../liveness/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import { drop, notify } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Gossip } from '../peers/gossip.ts';
 import type { Peers, Peer } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
 
-interface LivenessWatchContext extends Pick<BaseContext, 'config' | 'hasChanged' | 'random'> {
+interface LivenessWatchContext extends Pick<BaseContext, 'config' | 'hasChanged' | 'random' | 'timing'> {
+  readonly gossip: Pick<Gossip, 'step'>;
   readonly ownMember: {
     readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'isInGroup' | 'isLeader' | 'pace' | 'raft'>;
     readonly self: MemberId;
@@ -27,6 +29,8 @@ export class LivenessWatch {
   readonly liveness: Liveness;
   readonly #context: LivenessWatchContext;
   readonly #watched: Map<MemberId, Endpoint> = new Map();
+  /** The silent members that gossip has been told about, each with the time at which it was last heard. */
+  readonly #reported: Map<string, MonotonicMs> = new Map();
   #isStale = true;
 
   constructor(context: LivenessWatchContext) {
@@ -65,10 +69,34 @@ export class LivenessWatch {
   }
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (now < this.liveness.nextDeadline()) return;
-    const out: LivenessEffect[] = [];
-    this.liveness.tick(now, out);
-    this.#perform(out, now, effects);
+    if (now >= this.liveness.nextDeadline()) {
+      const out: LivenessEffect[] = [];
+      this.liveness.tick(now, out);
+      this.#perform(out, now, effects);
+    }
+    this.#reportSilence(now, effects);
+  }
+
+  /** The leader has gossip check each silent member once, until it is heard again (gossip.md, "Failure detection"). */
+  #reportSilence(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { silent } = this.liveness;
+    if (silent.size + this.#reported.size === 0) return;
+    const { config, gossip, ownMember, timing } = this.#context;
+    const { isLeader } = ownMember.replica;
+    const report = (member: string, until: MonotonicMs | undefined): void =>
+      gossip.step({ kind: 'silence', node: nodeIdOf(member as MemberId), until }, now, effects);
+    for (const [member, heardAt] of this.#reported) {
+      if (isLeader && silent.get(member) === heardAt) continue;
+      this.#reported.delete(member);
+      report(member, undefined);
+    }
+    const waitMs = Math.max(timing.leaseMs, config.serf.swim.refusalMs);
+    for (const [member, heardAt] of isLeader ? silent : []) {
+      if (this.#reported.has(member)) continue;
+      this.#reported.set(member, heardAt);
+      // A leader that notices the silence late may have been paused together with the member.
+      report(member, Math.max(heardAt + waitMs, now + waitMs / 2));
+    }
   }
 
   refresh(now: MonotonicMs, effects: ClusterEffect[]): void {
