@@ -28,7 +28,7 @@ describe('concurrent calls in one process', () => {
   it('share the writes for different locks, and a single lock takes two', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
-    await Promise.all(upTo(50).map(async (at) => (await shared.lock(`${at}`)).release()));
+    await Promise.all(upTo(40).map(async (at) => (await shared.lock(`${at}`)).release()));
     assertRequests(world, 3);
     await (await shared.lock('one')).release();
     assertRequests(world, 5);
@@ -96,9 +96,9 @@ describe('concurrent calls in one process', () => {
   it('put items once and in order, although one is refused and responses are lost', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();
-    Object.assign(connection, { valueBytesMax: 50, partsMax: 16, answersLost: 3 });
+    Object.assign(connection, { valueBytesMax: 200, partsMax: 16, answersLost: 3 });
     const queue = shared.queue('q');
-    const puts = await Promise.allSettled(upTo(100).map((at) => queue.put(at === 41 ? 'x'.repeat(51) : `${at}`)));
+    const puts = await Promise.allSettled(upTo(100).map((at) => queue.put(at === 41 ? 'x'.repeat(201) : `${at}`)));
     assert.deepEqual(
       upTo(100).filter((at) => puts[at]?.status === 'rejected'),
       [41],

@@ -94,8 +94,6 @@ export function joinWaitQueue(context: Context, waiter: Waiter, waiting: Waiting
 
 async function join(context: Context, waiter: Waiter, caller: Caller | undefined): Promise<Joined> {
   const { name, keyPrefix, value, before = keyPrefix, resource = keyPrefix, permits = 1, sibling, alsoRead } = waiter;
-  // Waiters for the same resource have the same subject, so that each gets its own revision.
-  const subject = sibling === undefined ? resource : name;
   for (;;) {
     const session = await context.session();
     const number = session.takeNumber();
@@ -107,7 +105,9 @@ async function join(context: Context, waiter: Waiter, caller: Caller | undefined
     const siblingAt = sibling === undefined ? -1 : operations.push(counting(sibling)) - 1;
     if (alsoRead !== undefined) operations.push(getting(alsoRead.key));
     try {
-      const { revision, results } = await session.write({ compares: [], operations, subject, caller });
+      // Waiters for the same resource have the same subject, so that each gets its own revision. So does a sibling's
+      // waiter, because different kinds of recipes share no transaction.
+      const { revision, results } = await session.write({ compares: [], operations, subject: resource, caller });
       const [ahead, , keys] = results;
       if (listing !== undefined) others?.onJoined(keys, revision);
       const onRemoved = (): void => session.giveNumber(number);

@@ -297,7 +297,7 @@ describe('tags that are too large for gossip', () => {
 
   it('make the sender refuse a filter that is too costly, or else the receiver report it', () => {
     const net = new SerfWorld(12);
-    const tags = new Map([['big', 'a'.repeat(60_000)]]);
+    const tags = small('b').set('big', 'a'.repeat(60_000));
     const [a, b] = cluster(net, [{ tags: small('a') }, { tags }]) as [SerfNode, SerfNode];
     net.run(5_000);
     const expression = '.*[a-z]{990}0';
@@ -306,7 +306,7 @@ describe('tags that are too large for gossip', () => {
     net.run(100);
     assert.match(JSON.stringify(a.replies.get(id)), /"refused".*the filter takes too long/);
     // Like a Serf agent, the sender does not know this tag yet.
-    net.ask(b, (requestId) => ({ kind: 'setTags', requestId, tags: new Map([['later', 'a'.repeat(60_000)]]) }));
+    net.give(b, { kind: 'setTags', tags: small('b').set('later', 'a'.repeat(60_000)) });
     const later = { ...parameters, tags: new Map([['later', expression]]) };
     net.ask(a, (requestId) => ({ kind: 'query', requestId, query: 2, parameters: later }));
     net.run(5_000);
