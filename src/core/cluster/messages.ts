@@ -222,7 +222,12 @@ export type ClusterEffect =
   /** Keeps the stream open even though nothing will be sent on it, so that inactivity is not treated as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
   /** Sends the datagram, and opens a TCP connection if the datagram is refused. The result arrives as `portTried`. */
-  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array | undefined }
+  | {
+      readonly kind: 'tryPort';
+      readonly sequence: number;
+      readonly to: Endpoint;
+      readonly bytes: Uint8Array | undefined;
+    }
   /**
    * Sends a frame over the long-lived link to a peer. Frames may be lost, but only urgent ones overtake others. With
    * `soon`, the frame may be delayed by a few milliseconds so that it can be sent together with the next one. With

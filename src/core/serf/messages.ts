@@ -84,7 +84,12 @@ export type SerfEffect =
   /**
    * Sends the datagram, and opens a TCP connection if the datagram is refused. The result is reported with `portTried`.
    */
-  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array | undefined }
+  | {
+      readonly kind: 'tryPort';
+      readonly sequence: number;
+      readonly to: Endpoint;
+      readonly bytes: Uint8Array | undefined;
+    }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: SerfOutcome }
   | { readonly kind: 'notify'; readonly event: SerfEvent }
   /**

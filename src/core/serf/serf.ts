@@ -104,7 +104,15 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     return this.#swim.keyring;
   }
 
-  constructor({ config, random, mergeFilter, ownClaim, relations, hasFoundCluster = () => false, leaseMsOf }: SerfOptions) {
+  constructor({
+    config,
+    random,
+    mergeFilter,
+    ownClaim,
+    relations,
+    hasFoundCluster = () => false,
+    leaseMsOf,
+  }: SerfOptions) {
     const problems = validateSerfConfig(config);
     assert(problems.length === 0, `the configuration must be valid: ${problems.join('; ')}`);
     this.#config = config;
@@ -186,7 +194,11 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       dial: (address, now) => this.#join({ kind: 'reconnect' }, [address], now),
     });
     this.#messageHandler = this.#createMessageHandler();
-    this.#swim = new Swim({ config: config.swim, random, delegate: { ...this.#delegate(), ...(leaseMsOf && { leaseMsOf }) } });
+    this.#swim = new Swim({
+      config: config.swim,
+      random,
+      delegate: { ...this.#delegate(), ...(leaseMsOf && { leaseMsOf }) },
+    });
     const held = (name: string): SwimMember | undefined => this.#swim.member(name);
     this.#senderFilter = relations && new SenderFilter({ relations, records: memberRecords, held });
     this.#mergePolicy = new MergePolicy({

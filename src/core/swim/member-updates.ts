@@ -129,7 +129,10 @@ export class MemberUpdates {
     const others = [...table.rows()].filter((row) => isPresent(row.state) && !this.#context.isSelf(row.name));
     if (isLeaving || others.length > DIRECT_MEMBERS_MAX) return;
     ownNews.delete(this.self.name);
-    this.#outbox.sendToAll(others.map(({ endpoint }) => endpoint), [aliveMessage(this.self)]);
+    this.#outbox.sendToAll(
+      others.map(({ endpoint }) => endpoint),
+      [aliveMessage(this.self)],
+    );
   }
 
   /** Handles an alive claim (serf-wire.md 8.1). Port 0 means the default port. */

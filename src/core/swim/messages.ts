@@ -62,7 +62,12 @@ export type SwimEffect =
    * Checks whether a process is listening on the port. It opens a TCP connection, but with `bytes`, only after that
    * datagram has been refused. The result is reported with `portTried`.
    */
-  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array | undefined }
+  | {
+      readonly kind: 'tryPort';
+      readonly sequence: number;
+      readonly to: Endpoint;
+      readonly bytes: Uint8Array | undefined;
+    }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: SwimOutcome };
 
 export type SwimOutcome =

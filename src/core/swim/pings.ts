@@ -1,6 +1,11 @@
 /** Encodes the pings with which this node probes a member. */
 import { parseIpAddress } from '../../wire/memberlist/address.ts';
-import { encodeIndirectPing, encodePing, type IndirectPing, type SourceFields } from '../../wire/memberlist/messages.ts';
+import {
+  encodeIndirectPing,
+  encodePing,
+  type IndirectPing,
+  type SourceFields,
+} from '../../wire/memberlist/messages.ts';
 import type { SwimConfig } from './config.ts';
 import type { Row } from './member-table.ts';
 

@@ -9,12 +9,7 @@
 import { assert, present } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { randomBetween } from '../../base/random.ts';
-import {
-  type Ack,
-  encodePing,
-  encodeSuspect,
-  type Ping,
-} from '../../wire/memberlist/messages.ts';
+import { type Ack, encodePing, encodeSuspect, type Ping } from '../../wire/memberlist/messages.ts';
 import { isPresent } from './claim.ts';
 import type { SwimContext } from './context.ts';
 import type { MemberUpdates } from './member-updates.ts';

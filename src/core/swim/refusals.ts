@@ -237,7 +237,10 @@ export class Refusals {
     const others = table.pick(config.indirectChecks, (other) => isOther(other) && delegate.isFunknode(other.name));
     for (const other of others.length > 0 ? others : table.pick(config.indirectChecks, isOther)) {
       stats.indirectProbes += 1;
-      this.#dependencies.outbox.send(other.endpoint, indirectPingFor(row, sequence, config, { nack: false, isRefused }));
+      this.#dependencies.outbox.send(
+        other.endpoint,
+        indirectPingFor(row, sequence, config, { nack: false, isRefused }),
+      );
     }
   }
 
