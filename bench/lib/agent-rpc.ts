@@ -14,8 +14,6 @@ interface PendingCall {
   readonly reject: (error: Error) => void;
 }
 
-/** A member that has just started may not be listening yet. */
-const CONNECT_MS = 15_000;
 const RETRY_DELAY_MS = 100;
 
 export class AgentRpc {
@@ -41,10 +39,11 @@ export class AgentRpc {
     socket.on('error', () => undefined);
   }
 
-  static async to(port: number): Promise<AgentRpc> {
-    const deadline = performance.now() + CONNECT_MS;
+  /** A member that has just started may not be listening yet. */
+  static async to(port: number, host: string, timeoutMs: number): Promise<AgentRpc> {
+    const deadline = performance.now() + timeoutMs;
     for (;;) {
-      const socket = connect({ host: '127.0.0.1', port });
+      const socket = connect({ host, port });
       const isOpen = await new Promise<boolean>((resolve) => {
         socket.once('connect', () => resolve(true));
         socket.once('error', () => resolve(false));
@@ -54,7 +53,7 @@ export class AgentRpc {
         await rpc.call('handshake', { Version: 1 });
         return rpc;
       }
-      if (performance.now() > deadline) throw new Error(`no agent RPC responds on port ${port}`);
+      if (performance.now() > deadline) throw new Error(`no agent RPC responds at ${host}:${port}`);
       await sleep(RETRY_DELAY_MS);
     }
   }

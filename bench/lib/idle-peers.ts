@@ -3,7 +3,6 @@ import { execFileSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Etcd } from './etcd.ts';
-import { Gossiper } from './gossiper.ts';
 import { isOwnNetwork } from './own-network.ts';
 import { Program } from './program.ts';
 
@@ -34,9 +33,9 @@ export async function startIdlePeers(): Promise<ReadonlyMap<string, readonly Pro
 async function startSerf(): Promise<readonly Program[]> {
   const programs: Program[] = [];
   for (const number of [1, 2, 3]) {
-    const agent = new Gossiper('serf', number, 'idle', () => undefined);
-    await until(() => agent.alive === number, 'serf');
-    programs.push(agent.program);
+    const addresses = [`-bind=127.0.0.1:2100${number}`, `-rpc-addr=127.0.0.1:2200${number}`];
+    const join = number === 1 ? [] : ['-join=127.0.0.1:21001'];
+    programs.push(await started(['serf', 'agent', `-node=n${number}`, ...addresses, ...join], 'EventMemberJoin: n1'));
   }
   return programs;
 }

@@ -3,7 +3,7 @@
  * counted, and mDNS does not discover the clusters of other benchmarks or tests. Creating a namespace requires root.
  * Without it, the benchmark uses the host's loopback interface.
  */
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { print } from './report.ts';
 
@@ -45,20 +45,4 @@ export function loopbackTraffic(): Traffic {
     .find((row) => row.trim().startsWith('lo:'));
   const columns = (line ?? 'lo:').trim().slice('lo:'.length).trim().split(/\s+/).map(Number);
   return { bytes: columns[8] ?? 0, packets: columns[9] ?? 0 };
-}
-
-/**
- * Drops `percent` of all UDP and TCP packets to and from the given loopback ports. Pass 0 to stop dropping packets.
- * This works only in the benchmark's own network namespace. Packets are dropped on input because, unlike real packet
- * loss, a drop on output would be reported to the sender.
- */
-export function setPacketLoss(percent: number, ports: { readonly first: number; readonly last: number }): void {
-  if (!isOwnNetwork) throw new Error('packet loss requires a private network namespace');
-  execFileSync('nft', ['flush', 'ruleset']);
-  if (percent === 0) return;
-  const range = `${ports.first}-${ports.last}`;
-  const drop = `numgen random mod 1000 < ${Math.round(percent * 10)} drop`;
-  const rules = [`th dport ${range} ${drop}`, `th dport != ${range} th sport ${range} ${drop}`];
-  const chain = rules.map((rule) => `meta l4proto { tcp, udp } ${rule};`).join(' ');
-  execFileSync('nft', [`table inet loss { chain input { type filter hook input priority 0; ${chain} }; }`]);
 }

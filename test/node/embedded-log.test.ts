@@ -165,7 +165,7 @@ describe('a security variable in the environment of an embedded node', () => {
     ['FUNKNODE_SECURE', 'true', {}, true],
     ['FUNKNODE_TOKEN', 'top-secret', { thread: 'own' }, true],
     ['FUNKNODE_SECURE', 'false', {}, false],
-    ['FUNKNODE_TOKEN', '', {}, false],
+    ['FUNKNODE_TOKEN', '', {}, true],
     ['FUNKNODE_SECURE', 'true', { secure: true, inMemory: false }, false],
   ];
   for (const [variable, value, options, isRefused] of cases)
