@@ -183,6 +183,10 @@ describe("an application's endpoint named http", { timeout: 170_000 }, () => {
     assert.equal((await discover('?endpoint=')).status, 400);
 
     await n1.setEndpoint('metrics', { port: 9 });
-    assert.deepEqual(await (await discover('')).json(), [target('n1', '127.0.0.1:9'), nodes[1], application]);
+    assert.deepEqual(await (await discover('')).json(), [
+      ...nodes,
+      target('n1', '127.0.0.1:9', 'application'),
+      application,
+    ]);
   });
 });

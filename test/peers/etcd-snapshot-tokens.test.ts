@@ -22,7 +22,7 @@ it('exceeds the tokens that etcd issued after the snapshot', { skip: skipWithout
   await source.etcdctl('put', 'color', 'green');
   await source.save(snapshot);
   const lost = await takeTokens(source);
-  await using moved = await StoreCluster.start('funknode', { members: 1, snapshot, keepsRevisions: false });
+  await using moved = await StoreCluster.start('funknode', { members: 1, snapshot, restoreFlags: [] });
   const tokens = await takeTokens(moved);
   assert.ok(Math.min(...tokens) > Math.max(...lost), `${tokens.join()} after ${lost.join()}`);
   assert.equal(await moved.etcdctl('get', 'color'), 'color\ngreen\n');

@@ -14,8 +14,8 @@ export interface StoreOptions {
   readonly members: number;
   /** An etcd snapshot to start from. A restored funknode cluster is given the `steady` timing. */
   readonly snapshot?: string;
-  /** Whether funknode keeps the snapshot's revision and history, as etcd does. Default: true. */
-  readonly keepsRevisions?: boolean;
+  /** The flags for `funknode restore`. By default, it keeps the snapshot's revision and history, as etcd does. */
+  readonly restoreFlags?: readonly string[];
   /** The `name:password` that this class uses for its own calls. */
   readonly user?: string;
   /** Extra flags for every member. */
@@ -163,7 +163,7 @@ export class StoreCluster implements AsyncDisposable {
         join(this.directory, 'm1'),
         '--node-id',
         'm1',
-        ...(this.#options.keepsRevisions === false ? [] : ['--no-raise-revisions']),
+        ...(this.#options.restoreFlags ?? ['--no-raise-revisions']),
       ]);
     else
       for (const member of this.#members)

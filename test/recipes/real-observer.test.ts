@@ -40,7 +40,7 @@ for (const kind of ['etcd', 'funknode'] as const)
       for (let count = 0; count < 5; count++) await write(before, { 'c/a': 'lost' });
       const [saved] = await take(before, 1);
 
-      await using restored = await StoreCluster.start(kind, { members: 1, snapshot });
+      await using restored = await StoreCluster.start(kind, { members: 1, snapshot, restoreFlags: ['--replace'] });
       await using after = coordination(restored.endpoints, { namespace: 'shop' });
       for (const from of [saved?.position, saved?.revision])
         assert.deepEqual(shown(await take(after, 2, from)), ['compacted', 'list c/a=saved']);

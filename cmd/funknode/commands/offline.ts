@@ -68,7 +68,7 @@ If the cluster with the right data has stopped for another one (whose data is th
 
 If no node has usable data (every write since the backup is lost):
   Stop all nodes, and run "funknode restore FILE --data-dir EMPTY_DIR --replace" on one.
-  --replace stops the old cluster if its machines return. For a drill, pass another --cluster-name instead.
+  --replace stops the old cluster if it returns. For a drill, pass another --cluster-name instead.
 
 If all credentials for a secured cluster are lost:
   Run "funknode recover admin DATA_DIR" as the user that runs a voter, or as root.
