@@ -28,7 +28,6 @@ const QUERY_TIMEOUT_NS = 3e9;
 
 /** Each row's values, for funknode and for Serf. */
 const rows: Map<string, Record<Members['side'], number[]>> = new Map();
-let falseFailures = { funknode: 0, serf: 0 };
 
 function note(row: string, { side }: Members, value: number): void {
   const values = rows.get(row) ?? { funknode: [], serf: [] };
@@ -96,13 +95,7 @@ async function measureFailures(hosts: Hosts, sides: readonly Members[], at: numb
     for (const members of sides) await restart(members);
     for (const members of sides) await members.formed();
     await sleep(SETTLE_MS * (1 + Math.random() / 4));
-    for (const { failures, side } of sides) {
-      falseFailures = {
-        ...falseFailures,
-        [side]: falseFailures[side] + failures.difference(new Set([`failed n${at}`])).size,
-      };
-      failures.clear();
-    }
+    for (const members of sides) members.countFalseFailures(`failed n${at}`);
   };
   const restart = async (members: Members): Promise<void> =>
     note('a start (ms)', members, await spread(members, at, `alive n${at}`, () => members.start(at)));
@@ -120,7 +113,7 @@ async function measureFailures(hosts: Hosts, sides: readonly Members[], at: numb
   await recover(restart);
 }
 
-function printRows(): void {
+function printRows(sides: readonly Members[]): void {
   const cell = (values: readonly number[]): string => {
     const { least, median, most, count } = computeSpread(values);
     const [low, middle, high] = [least, median, most].map((value) => value.toFixed(median < 20 ? 1 : 0));
@@ -131,7 +124,7 @@ function printRows(): void {
     const ratio = computeSpread(serf).median / computeSpread(funknode).median;
     print(`| ${row} | ${cell(funknode)} | ${cell(serf)} | ${ratio.toFixed(1)} |`);
   }
-  print(`false failures: funknode ${falseFailures.funknode}, Serf ${falseFailures.serf}`);
+  print(`false failures: ${sides.map(({ side, falseFailures }) => `${side} ${falseFailures}`).join(', ')}`);
   print(`# load average at the end ${load()}`);
 }
 
@@ -146,7 +139,8 @@ await inOwnNetwork(async () => {
   for (const members of sides) await members.formed();
   await sleep(2 * SETTLE_MS);
   if (flags.changes > 0) await measureChanges(hosts, sides);
+  for (const members of sides) members.countFalseFailures();
   for (let trial = 0; trial < flags.failures; trial++) await measureFailures(hosts, sides, 1 + (trial % flags.hosts));
-  printRows();
+  printRows(sides);
   await Promise.all(sides.flatMap((members) => hosts.numbers.map((at) => members.stop(at, 'SIGKILL'))));
 });

@@ -34,8 +34,8 @@ interface Member {
 export class Members {
   readonly side: Side;
   readonly via: Interface;
-  /** The failures that members have reported since the benchmark last cleared this set. */
-  readonly failures: Set<Sighting> = new Set();
+  falseFailures = 0;
+  readonly #failures: Set<Sighting> = new Set();
   readonly #hosts: Hosts;
   readonly #isSecured: boolean;
   readonly #members: Map<number, Member> = new Map();
@@ -53,7 +53,7 @@ export class Members {
     const seenAt = new Map<Sighting, number>();
     const see = (sighting: Sighting, time = performance.now()): void => {
       if (!seenAt.has(sighting)) seenAt.set(sighting, time);
-      if (sighting.startsWith('failed ')) this.failures.add(sighting);
+      if (sighting.startsWith('failed ')) this.#failures.add(sighting);
     };
     const process = this.side === 'serf' ? this.#spawnAgent(at) : this.#spawnNode(at);
     process.onLine((line) => {
@@ -83,6 +83,12 @@ export class Members {
 
   rpcOf(at: number): AgentRpc {
     return this.#member(at).rpc;
+  }
+
+  /** Counts the members that have been reported as failed since the last call, except for the `expected` report. */
+  countFalseFailures(expected?: Sighting): void {
+    this.falseFailures += [...this.#failures].filter((sighting) => sighting !== expected).length;
+    this.#failures.clear();
   }
 
   forget(): void {

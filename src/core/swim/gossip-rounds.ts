@@ -6,7 +6,6 @@
  * of changes, news therefore waits for the timer again, and shares packets.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
-import { randomBetween } from '../../base/random.ts';
 import { isPresent } from './claim.ts';
 import type { SwimContext } from './context.ts';
 import type { Row } from './member-table.ts';
@@ -20,26 +19,13 @@ const BUDGET_MAX: number = 2 * DIRECT_MEMBERS_MAX;
 export class GossipRounds {
   readonly #context: SwimContext;
   readonly #outbox: Outbox;
-  #timerAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  #timerAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #budget: number = BUDGET_MAX;
-  #refilledAt: MonotonicMs = 0;
+  #refilledAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: SwimContext, outbox: Outbox) {
     this.#context = context;
     this.#outbox = outbox;
-  }
-
-  start(): void {
-    const { config, now, random } = this.#context;
-    this.#timerAt = now + randomBetween(random, 0, config.gossipIntervalMs);
-    this.#refilledAt = now;
-  }
-
-  /** Skips the timer's ticks while there is nothing to send, without shifting later ones. */
-  skipIdleTicks(): void {
-    const { config, now } = this.#context;
-    if (this.#timerAt < now && !this.#outbox.hasUpdates)
-      this.#timerAt += Math.ceil((now - this.#timerAt) / config.gossipIntervalMs) * config.gossipIntervalMs;
   }
 
   tick(): void {
@@ -60,8 +46,9 @@ export class GossipRounds {
   }
 
   nextDeadline(): MonotonicMs {
-    if (this.#context.hasNews) return this.#context.now;
-    return this.#outbox.hasUpdates ? this.#timerAt : Number.POSITIVE_INFINITY;
+    const { hasNews, now } = this.#context;
+    if (hasNews) return now;
+    return this.#outbox.hasUpdates ? Math.max(now, this.#timerAt) : Number.POSITIVE_INFINITY;
   }
 
   /** Sends as much of this node's own news to all members as the budget allows. It does not count as a transmission. */

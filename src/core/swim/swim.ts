@@ -335,7 +335,6 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     const lateMs = now - Math.max(this.#earliestDeadline(), this.#context.now);
     this.#context.now = now;
     this.#context.effects = effects;
-    this.#rounds.skipIdleTicks();
     if (lateMs <= this.#context.config.stallMs) return;
     this.#memberUpdates.postpone(lateMs);
     this.#prober.postpone(lateMs);
@@ -353,7 +352,6 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     this.#memberUpdates.announceSelf(meta);
     this.#prober.start();
     this.#pushPulls.start();
-    this.#rounds.start();
   }
 
   /** Ignores packets and streams that arrive before `start`. Peers will retry them. */

@@ -49,6 +49,7 @@ describe('a probe (9.1, 9.2)', () => {
 
   it('names its target and source, takes its sequence number from the clock, and piggybacks broadcasts', () => {
     const bench = new SwimHarness({ ...QUIET, gossipIntervalMs: 50_000 }).withMembers(2);
+    bench.advance(0);
     const { to, message } = untilProbe(bench);
     assert.equal(to, '10.0.0.2');
     assert.deepEqual(message, { kind: 'ping', node: 'n2', sequence: message.sequence, ...SOURCE });
@@ -56,7 +57,7 @@ describe('a probe (9.1, 9.2)', () => {
     later.now += 60_000;
     // Acks for an earlier process with the same name may still arrive.
     assert.ok(untilProbe(later.withMembers(2)).message.sequence > message.sequence + 1_000);
-    const packet = bench.sent()[0];
+    const packet = bench.sent().at(-1);
     assert.deepEqual(packet?.messages.map(({ kind }) => kind).sort(), ['alive', 'alive', 'ping']);
   });
 
@@ -383,9 +384,10 @@ describe('a relayed ping', () => {
 describe('gossip (10.3)', () => {
   it('goes to a few members, skips those that left, includes dead ones for a while, and stops when the queue is empty', () => {
     const bench = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000, gossipToTheDeadMs: 1_000 }).withMembers(6);
+    bench.advance(0);
     bench.hear(dead(5, 1, 'n2'), dead(6, 1, 'n6'));
     bench.forget();
-    bench.advance(200);
+    bench.advance(199);
     assert.equal(bench.sent().length, 3);
     bench.forget();
     bench.advance(800);
@@ -425,6 +427,7 @@ describe('gossip (10.3)', () => {
 
   it('is compressed when that makes it shorter', () => {
     const bench = new SwimHarness({ ...QUIET, compression: true, probeIntervalMs: 100_000 });
+    bench.advance(0);
     bench.hear(alive(2, 1, { meta: new Uint8Array(400) }));
     bench.forget();
     bench.advance(200);

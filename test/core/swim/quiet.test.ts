@@ -27,24 +27,7 @@ describe('an idle node', () => {
     assert.ok(wakeUps(bench, 5_000) <= 1, 'and then there is none');
   });
 
-  it('gossips an update within one interval, on its previous schedule', () => {
-    const bench = new SwimHarness({ pushPullIntervalMs: 0 }).withMembers(5);
-    bench.advance(200);
-    const beats: number[] = [];
-    for (const quietMs of [0, 7_130, 12_345]) {
-      bench.advance(60_000 + quietMs);
-      for (let n = 2; n <= 5; n++) bench.hear(alive(n, 100 + bench.now));
-      const since = bench.now;
-      assert.ok(bench.swim.nextDeadline() <= since + bench.config.gossipIntervalMs);
-      bench.forget();
-      while (bench.sentOf('alive').length === 0) bench.advance(1);
-      assert.ok(bench.now - since <= bench.config.gossipIntervalMs + 1);
-      beats.push(bench.now % bench.config.gossipIntervalMs);
-    }
-    assert.ok(Math.max(...beats) - Math.min(...beats) <= 2, `beats: ${beats.join(', ')}`);
-  });
-
-  it('also wakes up for broadcasts from the delegate', () => {
+  it('wakes up for broadcasts from the delegate', () => {
     const bench = new SwimHarness({ pushPullIntervalMs: 0 }).withMembers(5);
     bench.advance(60_000);
     assert.ok(bench.swim.nextDeadline() > bench.now + 200 || !bench.delegate.hasBroadcasts());

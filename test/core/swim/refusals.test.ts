@@ -52,15 +52,14 @@ class RefusalBench extends SwimHarness {
 test('a member whose port refuses connections for a second is checked by other members', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  assert.deepEqual(
-    bench.asked().map(({ to }) => to.host),
-    ['10.0.0.5'],
-  );
-  bench.respond(true);
   bench.advance(990);
-  assert.equal(bench.asked().length, 1);
+  assert.deepEqual(bench.asked(), [], 'it may start again');
   bench.advance(20);
-  assert.equal(bench.asked().length, 2, 'it may have started again');
+  assert.deepEqual(
+    bench.asked().map(({ to, bytes }) => [to.host, bytes]),
+    [['10.0.0.5', undefined]],
+    'only TCP must be refused',
+  );
   assert.deepEqual(bench.requests(), []);
   bench.respond(true);
   assert.deepEqual(bench.requests(), ['n5', 'n5', 'n5']);
@@ -83,16 +82,17 @@ test('a helper that is also refused declares the member dead and notifies all me
   });
   bench.respond(true);
   assert.equal(bench.stateOf(5), 'dead@1');
-  const told = bench.sentOf('dead').map(({ to, message }) => `${to} ${message.node}`);
-  assert.deepEqual(told.sort(), ['10.0.0.2 n5', '10.0.0.3 n5', '10.0.0.4 n5']);
+  bench.advance(0);
+  const told = new Set(bench.sentOf('dead').map(({ to, message }) => `${to} ${message.node}`));
+  told.delete('10.0.0.5 n5');
+  assert.deepEqual([...told].sort(), ['10.0.0.2 n5', '10.0.0.3 n5', '10.0.0.4 n5']);
 });
 
 test('a process that restarts within the second is not reported', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  bench.respond(true);
   bench.advance(1_010);
-  const [, last] = bench.asked();
+  const [last] = bench.asked();
   bench.hear({ kind: 'ack', sequence: last?.sequence ?? 0, payload: undefined });
   bench.respond(false);
   bench.advance(500);
@@ -103,7 +103,6 @@ test('a process that restarts within the second is not reported', () => {
 test('an ack relayed by another member cancels the check, because only this node is refused', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  bench.respond(true);
   bench.advance(1_010);
   bench.respond(true);
   const [request] = bench.sentOf('indirectPing').filter(({ message }) => message.isRefused === true);
@@ -117,6 +116,7 @@ test('an ack relayed by another member cancels the check, because only this node
 test('after three unanswered port checks, the decision is left to normal suspicion', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
+  bench.advance(1_000);
   for (let tries = 0; tries < 3; tries++) bench.respond(false);
   assert.equal(bench.asked().length, 3);
   bench.advance(2_000);
@@ -128,7 +128,6 @@ test('a member that has moved to another port in the meantime is not checked aga
   const bench = new RefusalBench().withFunknodes();
   bench.delegate.reclaims = () => true;
   bench.losePredecessor();
-  bench.respond(true);
   bench.hear(alive(5, 2, { port: 8000 }));
   bench.forget();
   bench.advance(1_100);
@@ -139,7 +138,6 @@ test('a member that has moved to another port in the meantime is not checked aga
 test('an update that the member sent before it exited does not cancel the check', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  bench.respond(true);
   bench.hear(alive(5, 2, { meta: Uint8Array.of(55) }));
   bench.advance(1_010);
   bench.respond(true);
@@ -166,7 +164,6 @@ test('a neighbor that is unreachable over TCP is not dialed repeatedly', () => {
 test('a process that claims the name from another port delays the verdict', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  bench.respond(true);
   bench.advance(800);
   bench.hear(alive(5, 1, { port: 8000 }));
   bench.forget();
@@ -210,9 +207,9 @@ test('a neighbor that closes the stream immediately is not dialed again', () => 
   assert.ok(first !== undefined);
   bench.step({ kind: 'streamOpened', stream: first.stream });
   bench.step({ kind: 'streamClosed', stream: first.stream, error: undefined });
-  const [question] = bench.asked();
+  const [ping] = bench.sentOf('ping');
   bench.forget();
-  bench.hear({ kind: 'ack', sequence: question?.sequence ?? 0, payload: undefined });
+  bench.hear({ kind: 'ack', sequence: ping?.message.sequence ?? 0, payload: undefined });
   bench.advance(900);
   assert.deepEqual(bench.dialled(), []);
 });
@@ -221,5 +218,15 @@ test('a refusal time of 0 disables detection by refused connections', () => {
   const bench = new RefusalBench({ refusalMs: 0 }).withFunknodes();
   assert.deepEqual(bench.dialled(), []);
   bench.losePredecessor();
+  bench.advance(1_100);
   assert.deepEqual(bench.asked(), []);
+});
+
+test('a member that has never accepted a connection must refuse UDP too, because a firewall may reject TCP', () => {
+  const bench = new RefusalBench();
+  bench.delegate.funknodes.add('n2');
+  bench.hear(alive(2, 1));
+  const stream = bench.dialled().at(-1)?.stream ?? assert.fail();
+  bench.step({ kind: 'streamClosed', stream, error: 'connection refused' });
+  assert.notEqual(bench.asked()[0]?.bytes, undefined);
 });

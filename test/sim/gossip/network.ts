@@ -215,7 +215,7 @@ export abstract class GossipNetwork<
     this.#byEndpoint.set(formatEndpoint(node.address), node);
   }
 
-  protected after(delayMs: number, act: () => void): void {
+  after(delayMs: number, act: () => void): void {
     this.#events.push(this.now + delayMs, act);
   }
 
