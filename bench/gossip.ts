@@ -7,7 +7,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Hosts } from './gossip/hosts.ts';
 import { GOSSIP_PORTS, type Interface, Members } from './gossip/members.ts';
-import { TAG } from './gossip/sightings.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork, isOwnNetwork } from './lib/own-network.ts';
 import { computeSpread, load, print, printHead } from './lib/report.ts';
@@ -20,7 +19,10 @@ const flags = parseOptions({
   failures: { fallback: 5, least: 0, most: 100 },
 });
 
-/** Long enough for a change's retransmissions. A random part makes the trials independent of the gossip timers. */
+/**
+ * Both sides take turns, so this outlasts a change's retransmissions and the batching of member events. A random part
+ * makes the trials independent of the gossip timers.
+ */
 const BETWEEN_CHANGES_MS = 800;
 const SETTLE_MS = 4_000;
 const IDLE_MS = 10_000;
@@ -58,8 +60,7 @@ function query(members: Members, at: number, name: string): Promise<number> {
 
 async function measureChanges(hosts: Hosts, sides: readonly Members[]): Promise<void> {
   const changes: Readonly<Record<string, (members: Members, at: number, name: string) => Promise<number>>> = {
-    'a tag': (members, at, name) =>
-      spread(members, at, `alive n${at} ${name}`, () => members.rpcOf(at).call('tags', { Tags: { [TAG]: name } })),
+    'a tag': (members, at, name) => spread(members, at, `alive n${at} ${name}`, () => members.setTag(at, name)),
     // The gRPC watch does not report user events.
     ...(flags.via !== 'grpc' && {
       'a user event': (members: Members, at: number, Name: string) =>
@@ -79,7 +80,7 @@ async function measureChanges(hosts: Hosts, sides: readonly Members[]): Promise<
     for (let trial = 0; trial < flags.changes; trial++)
       for (const members of sides) {
         note(`${row} (ms)`, members, await change(members, 1 + (trial % flags.hosts), `t${trial}`));
-        await sleep(BETWEEN_CHANGES_MS * (0.5 + Math.random() / 2));
+        await sleep(BETWEEN_CHANGES_MS * (0.75 + Math.random() / 4));
       }
     await sleep(BETWEEN_CHANGES_MS);
     const tookMs = performance.now() - startedAt;

@@ -9,7 +9,7 @@ import type { SpawnedProcess } from '../../test/support/spawned-process.ts';
 import { AgentRpc, type Fields } from '../lib/agent-rpc.ts';
 import { scratch } from '../lib/program.ts';
 import { CLIENT, type Hosts } from './hosts.ts';
-import { type Sighting, sightingOfWatch, sightingsOfRecord } from './sightings.ts';
+import { type Sighting, sightingOfLog, sightingOfWatch, sightingsOfRecord, TAG } from './sightings.ts';
 
 export type Side = 'funknode' | 'serf';
 export type Interface = 'rpc' | 'grpc' | 'library';
@@ -39,8 +39,9 @@ export class Members {
   readonly #hosts: Hosts;
   readonly #isSecured: boolean;
   readonly #members: Map<number, Member> = new Map();
+  #tagValue = '';
 
-  /** A Serf agent has only its RPC, so `via` applies to funknode. */
+  /** `via` applies to funknode. An agent's RPC delays member events by a second, so its log is read instead. */
   constructor(hosts: Hosts, side: Side, via: Interface, isSecured: boolean) {
     this.#hosts = hosts;
     this.side = side;
@@ -57,7 +58,8 @@ export class Members {
     };
     const process = this.side === 'serf' ? this.#spawnAgent(at) : this.#spawnNode(at);
     process.onLine((line) => {
-      if (line.startsWith('sighting ')) see(line.slice('sighting '.length));
+      const sighting = this.side === 'serf' ? sightingOfLog(line, this.#tagValue) : /^sighting (.*)/.exec(line)?.[1];
+      if (sighting !== undefined) see(sighting);
     });
     const rpc = await AgentRpc.to(RPC_PORTS[this.side], addressOf(at), TIMEOUT_MS);
     await rpc.call('auth', { AuthKey: RPC_KEY });
@@ -66,7 +68,7 @@ export class Members {
     const onRecord = (record: Fields, time: number): void => {
       for (const sighting of sightingsOfRecord(record)) see(sighting, time);
     };
-    const types = 'user,member-join,member-update,member-leave,member-failed';
+    const types = this.side === 'serf' ? 'user' : 'user,member-join,member-update,member-leave,member-failed';
     if (this.via === 'rpc') await rpc.call('stream', { Type: types }, onRecord);
     if (this.via === 'grpc') void this.#watch(at, see, ended.signal);
   }
@@ -79,6 +81,11 @@ export class Members {
     ended.abort();
     rpc.close();
     await process.endedOrKilled(TIMEOUT_MS);
+  }
+
+  async setTag(at: number, value: string): Promise<void> {
+    this.#tagValue = value;
+    await this.rpcOf(at).call('tags', { Tags: { [TAG]: value } });
   }
 
   rpcOf(at: number): AgentRpc {

@@ -33,3 +33,17 @@ export function sightingsOfRecord(record: Fields): Sighting[] {
   }[];
   return members.map(({ Status, Name, Tags }) => sightingOfMember(Status, Name, Tags?.[TAG]));
 }
+
+const LOGGED_STATUSES: Readonly<Record<string, string>> = {
+  Join: 'alive',
+  Update: 'alive',
+  Leave: 'left',
+  Failed: 'failed',
+};
+
+/** Converts a line of a Serf agent's log, which does not have the tag's value. */
+export function sightingOfLog(line: string, tagValue: string): Sighting | undefined {
+  const [, kind = '', name = ''] = /EventMember(\w+): (\S+)/.exec(line) ?? [];
+  const status = LOGGED_STATUSES[kind];
+  return status === undefined ? undefined : sightingOfMember(status, name, tagValue);
+}

@@ -10,6 +10,7 @@ type Value = undefined | boolean | number | string | readonly Value[] | { readon
 export type Fields = Readonly<Record<string, Value>>;
 
 interface PendingCall {
+  readonly hasBody: boolean;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
@@ -58,14 +59,16 @@ export class AgentRpc {
     }
   }
 
-  /** Sends a command whose response has no body. `onRecord` receives the records that follow the response. */
+  /** Sends a command. `onRecord` receives the list that `members` returns, or the records that follow the response. */
   call(command: string, body: Fields | undefined, onRecord?: (record: Fields, at: number) => void): Promise<void> {
     const sequence = this.#sequence;
     this.#sequence += 1;
     if (onRecord !== undefined) this.#streams.set(sequence, onRecord);
     const header = encode({ Command: command, Seq: sequence });
     this.#socket.write(body === undefined ? header : Buffer.concat([header, encode(body)]));
-    return new Promise((resolve, reject) => this.#waiting.set(sequence, { resolve, reject }));
+    return new Promise((resolve, reject) =>
+      this.#waiting.set(sequence, { hasBody: command === 'members', resolve, reject }),
+    );
   }
 
   close(): void {
@@ -96,6 +99,7 @@ export class AgentRpc {
       return;
     }
     this.#waiting.delete(sequence);
+    if (waiting.hasBody) this.#header = value;
     if (value['Error'] === '') waiting.resolve();
     else waiting.reject(new Error(String(value['Error'])));
   }

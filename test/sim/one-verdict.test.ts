@@ -1,4 +1,5 @@
 /** Tests when whole nodes report a member as failed, with the default timing. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { nodeIdOf } from '../../src/model/ids.ts';

@@ -7,8 +7,8 @@ import { durationOption, type DurationOption, type Option, type OptionTable } fr
 
 export interface CoalescingOptions {
   /**
-   * The maximum time to batch member events for event handlers and RPC clients. 0 disables batching. Accepts
-   * milliseconds or a duration string, from 0 ms to 1 h. Default: 3 s.
+   * The maximum time to batch member events for event handlers and RPC clients, after the first of a burst. 0 disables
+   * batching. Accepts milliseconds or a duration string, from 0 ms to 1 h. Default: 3 s.
    */
   readonly coalescePeriod?: DurationOption | undefined;
   /**
@@ -38,7 +38,10 @@ export interface CoalescingValues {
 
 /** The defaults are the same as the Serf agent's. */
 export const COALESCING_OPTIONS: OptionTable<CoalescingValues> = {
-  coalescePeriod: period(3_000, 'maximum time to batch member events for event handlers and RPC clients'),
+  coalescePeriod: period(
+    3_000,
+    'maximum time to batch member events for event handlers and RPC clients, after the first of a burst',
+  ),
   quiescentPeriod: period(1_000, 'deliver a batch of member events early if no new one has arrived for this long'),
   userCoalescePeriod: period(3_000, 'maximum time to batch user events that allow coalescing'),
   userQuiescentPeriod: period(

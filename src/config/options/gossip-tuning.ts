@@ -323,7 +323,7 @@ const TUNABLES = {
     'ms',
     0,
     600_000,
-    'declare a member failed when its host has refused packets and connections to its port for this long; choose a value longer than your processes take to restart. If set to 0ms, failures are detected only through timeouts',
+    'declare a member failed when its host has refused connections to its port for this long; choose a value longer than your processes take to restart. If set to 0ms, failures are detected only through timeouts',
   ),
   retransmitMult: swim(
     'retransmitMult',

@@ -94,6 +94,8 @@ export class AgentEvents {
       return;
     }
     this.#memberBatch.add(event, member);
+    // Unlike in Serf, the first event of a burst does not wait for the others.
+    if (this.#members.isIdle) this.#flushMembers();
     this.#members.note();
   }
 
@@ -137,6 +139,10 @@ export class Coalescer {
   constructor(timing: CoalescerTiming, flush: () => void) {
     this.#timing = timing;
     this.#flush = flush;
+  }
+
+  get isIdle(): boolean {
+    return this.#window === undefined;
   }
 
   /** Must be called for each event that is added to the batch. */

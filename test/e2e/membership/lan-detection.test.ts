@@ -7,7 +7,8 @@ import { skipWithout } from '../../peers/peer.ts';
 import { Lan, logs } from '../support/lan.ts';
 import { addressOf, namespaceOf, skipWithoutNamespaces } from '../support/network-namespaces.ts';
 
-/** Without a refusal, three nodes need a few probe intervals and the suspicion timeout. */
+/** Three nodes need a few probe intervals and the suspicion timeout of 4 s to detect a failure in the regular way. */
+const SUSPICION_MS = 4_000;
 const DETECTION_MS_MAX = 12_000;
 const FAILED = /member \w+ has failed/;
 
@@ -31,8 +32,20 @@ describe('gossip between hosts', { skip: skipWithoutNamespaces() || skipWithout(
       victim.kill();
       for (const node of others) await logs(node, FAILED);
       const tookMs = performance.now() - killedAt;
-      assert.ok(tookMs < DETECTION_MS_MAX, `the detection took ${tookMs} ms`);
+      assert.ok(tookMs < SUSPICION_MS, `the detection took ${tookMs} ms`);
     });
+
+  it('detects a host that is unplugged when its lease ends', async () => {
+    await using lan = new Lan(3);
+    const others = [await lan.serve(1), await lan.serve(2)];
+    await lan.serve(3);
+    await lan.expect(1, 'check', /1 of 3 voters can fail/);
+    lan.namespaces.unplug(3);
+    const unpluggedAt = performance.now();
+    for (const node of others) await logs(node, FAILED);
+    const tookMs = performance.now() - unpluggedAt;
+    assert.ok(tookMs < SUSPICION_MS, `the detection took ${tookMs} ms`);
+  });
 
   const [from2, reset] = [`ip saddr ${addressOf(2)}`, 'ip protocol tcp counter reject with tcp reset'];
   for (const [what, rules] of [

@@ -1,4 +1,5 @@
 /** Tests that news does not wait for the gossip timer, and what that costs. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { form, measureSpread, settle } from './measures.ts';

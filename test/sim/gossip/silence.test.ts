@@ -2,6 +2,7 @@
  * Has one member check another, as a leader does when a lease holder falls silent. Each trial ends before a suspicion
  * can expire, so any failure in it is the check's verdict.
  */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { form, settle } from './measures.ts';
