@@ -94,8 +94,8 @@ export class AgentEvents {
       return;
     }
     this.#memberBatch.add(event, member);
-    // Unlike in Serf, the first event of a burst does not wait for the others.
-    if (this.#members.isIdle) this.#flushMembers();
+    // Unlike in Serf, the first event of a burst does not wait, except at the start, when listeners are still missing.
+    if (this.#members.isBetweenBursts) this.#flushMembers();
     this.#members.note();
   }
 
@@ -135,14 +135,15 @@ export class Coalescer {
   readonly #flush: () => void;
   #window: NodeJS.Timeout | undefined;
   #quiet: NodeJS.Timeout | undefined;
+  #hasFlushed = false;
 
   constructor(timing: CoalescerTiming, flush: () => void) {
     this.#timing = timing;
     this.#flush = flush;
   }
 
-  get isIdle(): boolean {
-    return this.#window === undefined;
+  get isBetweenBursts(): boolean {
+    return this.#hasFlushed && this.#window === undefined;
   }
 
   /** Must be called for each event that is added to the batch. */
@@ -156,6 +157,7 @@ export class Coalescer {
   flush(): void {
     if (this.#window === undefined) return;
     this.close();
+    this.#hasFlushed = true;
     this.#flush();
   }
 

@@ -83,7 +83,7 @@ describe('handler events', () => {
       events.note({ kind: 'memberUpdated', member: member('c') });
       mock.timers.tick(900);
     }
-    assert.deepEqual(brief(), ['member-update c'], 'no longer than the window');
+    assert.deepEqual(brief(), ['member-update c', 'member-update c'], 'at once, and after the window');
     events.close();
     mock.timers.reset();
   });
@@ -92,9 +92,14 @@ describe('handler events', () => {
     t.mock.timers.enable({ apis: ['setTimeout'] });
     const delivered: string[] = [];
     const events = new AgentEvents(AS_AGENTS, failTest);
-    events.subscribe((one) => 'members' in one && delivered.push(`${one.event} ${one.members[0]?.tags.get('v')}`));
+    events.subscribe((one) => {
+      const a = 'members' in one ? one.members.find(({ name }) => name === 'a') : undefined;
+      if (a !== undefined) delivered.push(`${one.event} ${a.tags.get('v')}`);
+    });
     type Kind = Extract<NodeEvent, { member: Member }>['kind'];
     const burst = (...changes: (readonly [Kind, string])[]): string => {
+      // The first event of a burst does not wait for the others.
+      events.note({ kind: 'memberUpdated', member: member('first') });
       for (const [kind, version] of changes) events.note({ kind, member: member('a', [['v', version]]) });
       t.mock.timers.tick(1_000);
       return delivered.splice(0).join(', ');
