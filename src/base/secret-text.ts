@@ -22,9 +22,9 @@ const CREDENTIAL = /fnk\d-|PRIVATE KEY|:\/\/[^/\s]*@/;
 export function notTheSecretItself(text: string): string | undefined {
   if (ASSIGNMENT.test(text)) return 'it starts with a name, as in NAME=value: keep only the value';
   if (isPlaceholder(text)) return 'it is a placeholder that has not been replaced';
-  if (STORE_REFERENCE.test(text) || (NAMED_REFERENCE.test(text) && !looksRandom(text)))
-    return 'it is a reference to a secret, which funknode does not resolve';
-  return SAMPLE.test(text) || REDACTED.test(text) ? 'it is a sample value that has not been replaced' : undefined;
+  if (SAMPLE.test(text) || REDACTED.test(text)) return 'it is a sample value that has not been replaced';
+  const isReference = STORE_REFERENCE.test(text) || (NAMED_REFERENCE.test(text) && !looksRandom(text));
+  return isReference ? 'it is a reference to a secret, which funknode does not resolve' : undefined;
 }
 
 /**

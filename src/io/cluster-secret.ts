@@ -55,7 +55,9 @@ export function misnamedSecretProblem(environment: NodeJS.ProcessEnv): string | 
   const isSecretWord = (word: string): boolean =>
     word.includes('secret') || (word !== 'secure' && resembles(word, ['secret']));
   const variable = Object.keys(environment).find(
-    (name) => wordsAfterPrefix(name).some(isSecretWord) && !isServiceLink(name, environment[name] ?? ''),
+    (name) =>
+      wordsAfterPrefix(name.replace(/^FUNK(?:CTL)?_(?!NODE_)/, 'FUNKNODE_')).some(isSecretWord) &&
+      !isServiceLink(name, environment[name] ?? ''),
   );
   return (
     variable &&

@@ -77,7 +77,11 @@ describe("a node's secret", () => {
         `ENC(${SECRET})`,
       ],
       'keep only the value': [`FUNKNODE_SECRET=${SECRET}`, `export FUNKNODE_SECRET=${OTHER}`, `secret: ${SECRET}`],
-      'sample value': ['change-me-to-a-long-random-secret-value', 'x'.repeat(32)],
+      'sample value': [
+        'change-me-to-a-long-random-secret-value',
+        'x'.repeat(32),
+        'REPLACE_WITH_YOUR_OWN_RANDOM_SECRET_VALUE',
+      ],
     };
     for (const [cause, texts] of Object.entries(causes))
       for (const secret of texts) assert.throws(() => resolve({ secret }), new RegExp(cause), secret);

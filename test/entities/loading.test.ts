@@ -178,10 +178,16 @@ describe('a class without a state field', () => {
     class Cache extends Forgetful {
       state = null;
     }
-    const { cluster, on } = await startEntities(t, { Forgetful, Lazy, Cache }, { size: 1 });
+    class Private extends Entity {
+      #count = 0;
+      add(): number {
+        return ++this.#count;
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Forgetful, Lazy, Cache, Private }, { size: 1 });
     const app = on(cluster.leader);
-    for (const call of [app.get(Forgetful, 'a').add, app.get(Lazy, 'a').add])
-      await assert.rejects(call(), /has the field count, but no field named state/);
+    for (const call of [app.get(Forgetful, 'a').add, app.get(Lazy, 'a').add, app.get(Private, 'a').add])
+      await assert.rejects(call(), /has the field #?count, but no field named state/);
     assert.equal(await app.get(Cache, 'a').add(), 1);
   });
 });

@@ -153,7 +153,9 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
         for (const line of storeLines(snapshot.etcd)) printLine(line);
       for (const line of outcomeLines(outcome, dataDir)) printLine(line);
       if (clusterName !== undefined && clusterName !== formerName)
-        printLine(`start its nodes with --cluster-name ${clusterName}`);
+        printLine(
+          `start its nodes with --cluster-name ${clusterName}, and with a new secret if the original is secured`,
+        );
       if (replace === true) printLine(RESTORE_WARNING);
       if (snapshot !== undefined && raiseRevisions !== false) printLine(RAISED_NOTICE);
       onCode(EXIT_DONE);

@@ -25,6 +25,7 @@ import { findResult, type Receipts, wasBusy, withReceipt } from '../store/receip
 import type { EntityRuntime } from '../runtime.ts';
 import { decodeError, encodeError } from '../calls/sent-errors.ts';
 import type { InitialFields } from '../store/initial-fields.ts';
+import { privateFieldOf } from './private-fields.ts';
 import { lacksNestedDeletions, loadState } from '../store/loaded-state.ts';
 import { checkState, encodeState, nanError } from '../store/state.ts';
 import { isRefusal } from '../store/store.ts';
@@ -333,7 +334,7 @@ export class Activation {
   /** A class with `count = 0`, or with a misspelled `state`, would acknowledge changes that are never saved. */
   #checkDeclaration(instance: Entity): void {
     if (this.#declaresState) return;
-    const [field] =
+    const [field = privateFieldOf(instance.constructor)] =
       Object.entries(instance).find(([name, value]) => name !== 'state' && typeof value !== 'function') ?? [];
     if (field === undefined) return;
     throw new InvalidArgumentError(

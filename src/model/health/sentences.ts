@@ -347,7 +347,7 @@ function removedMessage(context: Context): Message {
   const [was, it] = nodes.length === 1 ? ['was', 'it'] : ['were', 'them'];
   return {
     text: `${located(context, nodes)} running, but ${was} removed from the cluster.`,
-    advice: `Stop ${it} if the removal was meant to last, or add ${it} back`,
+    advice: `Stop the removed ${nodes.length === 1 ? 'node' : 'nodes'} if the removal was meant to last, or add ${it} back`,
     command: `funkctl node add ${shellOperand(context.names.nameOf(nodes[0] ?? ''))}`,
   };
 }

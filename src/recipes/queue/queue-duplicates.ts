@@ -35,6 +35,8 @@ export async function checkDuplicate(
   const existing = queued ?? (await getDelayed());
   if (existing === undefined || compareBytes(existing.value, value) !== 0)
     throw refusal('an item with this ID and another value has not finished');
+  if (due === undefined && queued === undefined)
+    throw refusal('the item with this ID is delayed, and would not run now');
   // A job that reschedules itself often passes its own value.
   if (due !== undefined && queued !== undefined && (await get(keys.taken + id)) !== undefined)
     throw refusal('it is delayed, but the item with this ID has already started');

@@ -175,8 +175,8 @@ export class Queue implements AsyncIterable<QueueItem> {
   /**
    * Adds an item to the back of the queue. Repeating a call with the same `id` and value has no effect until that item
    * has finished.
-   * @throws {IdInUseError} if an unfinished item has this ID and another value, or if the new item is delayed and the
-   * one with its ID has already started.
+   * @throws {IdInUseError} if an unfinished item has this ID and another value, if that item is delayed and the new
+   * one is not, or if the new item is delayed and that one has already started.
    */
   async put(value: KvBytes, options?: QueuePutOptions): Promise<void> {
     const item = this.#newItem(value, options);

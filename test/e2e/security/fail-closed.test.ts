@@ -40,6 +40,7 @@ it('the programs refuse damaged settings without showing the secret', async () =
     run(BUILD.funkctl, ['--endpoint', NOWHERE, ...args, 'status'], { env: { ...HOME, ...env } });
   const rows: readonly (readonly [start: () => Promise<RunResult>, code: number, cause: RegExp])[] = [
     [node([], { FUNKNODE_TOKEN: '' }), 78, /FUNKNODE_TOKEN: the value is empty/],
+    [node([], { FUNK_SECRET: SECRET }), 78, /FUNK_SECRET is set, but the secret is read only from/],
     [node([], { FUNKNODE_CLUSTER_SECRET: SECRET }), 78, /FUNKNODE_CLUSTER_SECRET: unknown setting/],
     [node([], { FUNKNODE_SECURE: SECRET }), 78, /FUNKNODE_SECURE: the given value is not true or false/],
     [node([], { FUNKNODE_SECRET: 'vault:secret/data/shop/funknode#secret' }), 78, /it is a reference/],

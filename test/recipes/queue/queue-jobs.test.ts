@@ -144,7 +144,9 @@ describe('put', () => {
     const queue = world.start().shared.queue('q', { maxAttempts: 1, onError: () => undefined });
     const id = 'mail/é';
     const assertIgnored = async (state: keyof typeof EMPTY): Promise<void> => {
-      await Promise.all([queue.put('first', { id }), state === 'active' || queue.put('first', { id, delayMs: 1 })]);
+      if (state === 'delayed') await assert.rejects(queue.put('first', { id }), /is delayed, and would not run now/);
+      else await queue.put('first', { id });
+      if (state !== 'active') await queue.put('first', { id, delayMs: 1 });
       for (const delayMs of [0, 1])
         await assert.rejects(queue.put('other', { id, delayMs }), { code: 'FUNK_ID_IN_USE' });
       assert.equal((await queue.add('other', { id })).added, false);
