@@ -5,14 +5,15 @@ import type { KeyValue, Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { IdInUseError } from '../errors.ts';
 import { describeError } from '../failure-reports.ts';
-import { reading } from '../store/store.ts';
+import { decodeText, reading } from '../store/store.ts';
 import type { QueueSettings } from './queue-delivery.ts';
+import { parseTimerKey } from './queue-keys.ts';
 import type { NewItem } from './queue-producer.ts';
 import { findTimers } from './queue-removal.ts';
 
 /** Rejects unless the item that had the ID at the revision of the write does the work of `item`. */
 export async function checkDuplicate(
-  { store }: Context,
+  { store, clocks }: Context,
   { name, keys }: QueueSettings,
   { id, value, due }: NewItem,
   revision: Revision,
@@ -35,7 +36,7 @@ export async function checkDuplicate(
   const existing = queued ?? (await getDelayed());
   if (existing === undefined || compareBytes(existing.value, value) !== 0)
     throw refusal('an item with this ID and another value has not finished');
-  if (due === undefined && queued === undefined)
+  if (due === undefined && queued === undefined && parseTimerKey(keys, decodeText(existing.key)).due > clocks.wall())
     throw refusal('the item with this ID is delayed, and would not run now');
   // A job that reschedules itself often passes its own value.
   if (due !== undefined && queued !== undefined && (await get(keys.taken + id)) !== undefined)

@@ -362,7 +362,9 @@ export const STOP_STORIES: readonly Scenario[] = [
         return view?.configuration.voters.includes(stopped.process.cluster.self) === false ? undefined : 'it votes';
       };
       simulation.leave(stopped);
-      mustBecome(simulation, 'the takeover', isHandedOver, 3_000);
+      // The leave follows within a round trip.
+      simulation.runUntil(() => isHandedOver() === undefined, 3_000, 0.1);
+      assert.equal(isHandedOver(), undefined);
       assert.equal(
         simulation.view(leaderOf(simulation))?.members.find(({ name }) => name === stopped.nodeId)?.status === 'left',
         false,

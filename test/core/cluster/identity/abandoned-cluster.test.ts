@@ -38,7 +38,7 @@ function leftOver(seed: number): { simulation: Simulation; creator: Machine; lea
   partitionMachines(simulation, ours, theirs);
   for (const machine of all) simulation.start(machine);
   const isCreator = (machine: Machine): boolean => simulation.view(machine)?.role === 'Leader';
-  mustBecome(simulation, 'creation', () => (ours.some(isCreator) ? undefined : 'nobody leads'), 10_000);
+  assert.ok(simulation.runUntil(() => ours.some(isCreator), 10_000, 1) !== undefined, 'one creates the cluster');
   const creator = ours.find(isCreator) as Machine;
   const learners = ours.filter((machine) => machine !== creator);
   // Stall its disk from here on. The next entry promotes the learners to voters.
