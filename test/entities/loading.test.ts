@@ -184,11 +184,20 @@ describe('a class without a state field', () => {
         return ++this.#count;
       }
     }
-    const { cluster, on } = await startEntities(t, { Forgetful, Lazy, Cache, Private }, { size: 1 });
+    class Stateless extends Entity {
+      #text = (): string => `
+#welcome
+`;
+      greet(): string {
+        return this.#text().trim();
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Forgetful, Lazy, Cache, Private, Stateless }, { size: 1 });
     const app = on(cluster.leader);
     for (const call of [app.get(Forgetful, 'a').add, app.get(Lazy, 'a').add, app.get(Private, 'a').add])
       await assert.rejects(call(), /has the field #?count, but no field named state/);
     assert.equal(await app.get(Cache, 'a').add(), 1);
+    assert.equal(await app.get(Stateless, 'a').greet(), '#welcome');
   });
 });
 

@@ -83,7 +83,7 @@ export interface TuningOptions {
    */
   readonly gossipToTheDeadTime?: DurationOption | undefined;
   /**
-   * How long a member's host must refuse packets and connections before the member is considered failed. If set to 0,
+   * How long a member's host must refuse connections before the member is considered failed. If set to 0,
    * failures are detected only through timeouts. Accepts milliseconds or a duration string, from 0 ms to 600 s.
    * Default: 1 s (`wan`: 2 s, `local`: 1 s).
    */

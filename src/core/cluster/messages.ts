@@ -221,7 +221,7 @@ export type ClusterEffect =
   | { readonly kind: 'closeStream'; readonly stream: StreamId }
   /** Keeps the stream open even though nothing will be sent on it, so that inactivity is not treated as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
-  /** Sends the datagram, and opens a TCP connection if the datagram is refused. The result arrives as `portTried`. */
+  /** Opens a TCP connection, with `bytes` only if that datagram is refused. The result arrives as `portTried`. */
   | {
       readonly kind: 'tryPort';
       readonly sequence: number;

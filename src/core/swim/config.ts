@@ -39,7 +39,7 @@ export interface SwimTiming {
   /** How long dead members still receive gossip and stay in the table. */
   readonly gossipToTheDeadMs: number;
   /**
-   * A member is declared dead if its host refuses both UDP and TCP on its port for this long, and two members observe
+   * A member is declared dead if its host refuses connections to its port for this long, and two members observe
    * this. A process that restarts sooner is not reported. A value of 0 disables this, so that failures are detected
    * only by timeouts, as in memberlist.
    */

@@ -79,7 +79,8 @@ export class Neighbors {
       onClosed: () => {
         if (this.#incomingStreams.get(name) !== stream) return;
         this.#incomingStreams.delete(name);
-        this.#refusals.doubt(name, true);
+        // The member's own connection does not show that its firewall accepts this node's.
+        this.#refusals.doubt(name, false);
       },
     };
   }

@@ -10,7 +10,7 @@
  * doubted --refused--> silent for `refusalMs` --TCP refused--> others check --one is also refused--> dead
  * ```
  *
- * - If an established connection to the member has closed, TCP was getting through, so that counts as the first
+ * - If a connection that this node had established to the member has closed, TCP was getting through, so that counts as the first
  *   refusal. The check then does not depend on ICMP, which Linux limits and firewalls drop.
  * - If the member has missed a probe and refuses TCP, a firewall may always have done so. UDP must be refused too.
  * - Meanwhile, the member is pinged directly and through others. Any response ends the check.

@@ -12,12 +12,14 @@
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
+import type { StreamMessage } from '../../wire/memberlist/stream.ts';
 import { isPresent } from './claim.ts';
 import type { SwimContext } from './context.ts';
 import type { Row } from './member-table.ts';
 import type { MemberUpdates } from './member-updates.ts';
 import type { Outbox } from './outbox.ts';
 import { indirectPingFor, pingFor, supportsNacks } from './pings.ts';
+import type { Streams } from './streams.ts';
 
 const CHECKS_MAX = 64;
 /** In a larger cluster, the witnesses are a random sample. */
@@ -45,6 +47,8 @@ interface SilenceCheck {
   /** The witness that was asked least recently comes first. */
   readonly witnesses: Witness[];
   readonly sequences: number[];
+  /** The interval between the rounds before `until`. */
+  readonly roundMs: number;
   until: MonotonicMs;
   roundAt: MonotonicMs;
 }
@@ -58,11 +62,13 @@ interface Ping {
 export class SilenceChecks {
   readonly #context: SwimContext;
   readonly #outbox: Outbox;
+  readonly #streams: Streams;
   readonly #memberUpdates: MemberUpdates;
   readonly #checks: Map<string, SilenceCheck> = new Map();
   readonly #pings: Map<number, Ping> = new Map();
 
-  constructor(context: SwimContext, outbox: Outbox, memberUpdates: MemberUpdates) {
+  constructor(context: SwimContext, outbox: Outbox, streams: Streams, memberUpdates: MemberUpdates) {
+    this.#streams = streams;
     this.#context = context;
     this.#outbox = outbox;
     this.#memberUpdates = memberUpdates;
@@ -79,10 +85,12 @@ export class SilenceChecks {
       other !== row && isPresent(other.state) && !this.#context.isSelf(other.name) && supportsNacks(other);
     const witnesses = table.pick(WITNESSES_MAX, isWitness).map((other) => ({ row: other, nackedRequestAt: undefined }));
     const { endpoint, incarnation } = row;
-    const roundAt = Math.max(now + config.gossipIntervalMs, until - ROUNDS * config.gossipIntervalMs);
-    const check: SilenceCheck = { row, endpoint, incarnation, witnesses, sequences: [], until, roundAt };
+    const roundMs = Math.min(config.gossipIntervalMs, Math.max(1, (until - now) / ROUNDS));
+    const roundAt = Math.max(now + roundMs, until - ROUNDS * roundMs);
+    const check: SilenceCheck = { row, endpoint, incarnation, witnesses, sequences: [], roundMs, until, roundAt };
     this.#checks.set(name, check);
     this.#ask(check, config.indirectChecks);
+    if (config.tcpPing) this.#pingOverTcp(check);
   }
 
   end(name: string): void {
@@ -117,8 +125,7 @@ export class SilenceChecks {
         this.end(node);
         this.#memberUpdates.onDead({ node, incarnation, from: config.name }, undefined);
       } else if (now >= check.roundAt) {
-        const nextAt = now + config.gossipIntervalMs;
-        check.roundAt = now < check.until ? Math.min(nextAt, check.until) : nextAt;
+        check.roundAt = now < check.until ? Math.min(now + check.roundMs, check.until) : now + config.gossipIntervalMs;
         this.#ask(check, Math.ceil(REQUESTS_MAX / this.#checks.size));
       }
     }
@@ -155,6 +162,17 @@ export class SilenceChecks {
     const isAwaited = ({ row, nackedRequestAt }: Witness): boolean =>
       nackedRequestAt === undefined && row.state === 'alive' && !this.#checks.has(row.name);
     return 2 * recent.length > present.length && !present.some(isAwaited);
+  }
+
+  /** A firewall may block only UDP. TCP retransmits, so one ping is enough. */
+  #pingOverTcp(check: SilenceCheck): void {
+    const { config } = this.#context;
+    const { endpoint, row, until } = check;
+    const onMessage = ({ kind }: StreamMessage): void => {
+      if (kind === 'ack' && this.#checks.get(row.name) === check) this.end(row.name);
+    };
+    const options = { client: { onMessage, onFailed: () => undefined }, deadline: until + config.probeTimeoutMs };
+    this.#streams.open(endpoint, pingFor(row, this.#context.nextSequence(), config), options);
   }
 
   #ask(check: SilenceCheck, count: number): void {

@@ -34,8 +34,10 @@ export interface StreamServer {
 
 /** A stream that is held open, without any traffic, until one side closes it. */
 export interface HeldStream {
-  /** Called when the stream is closed or fails, unless it was closed with {@link Streams.end}. */
-  /** `wasOpen` is false if the connection could not be established. */
+  /**
+   * Called when the stream is closed or fails, unless it was closed with {@link Streams.end}. `wasOpen` is false if the
+   * connection could not be established.
+   */
   onClosed(wasOpen: boolean): void;
 }
 

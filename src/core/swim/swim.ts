@@ -93,7 +93,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
       tombstones: this.#tombstones,
     });
     this.#rounds = new GossipRounds(this.#context, this.#outbox);
-    this.#silences = new SilenceChecks(this.#context, this.#outbox, this.#memberUpdates);
+    this.#silences = new SilenceChecks(this.#context, this.#outbox, this.#streams, this.#memberUpdates);
     this.#pingResponder = new PingResponder(this.#context, this.#outbox);
     this.#refusals = new Refusals(this.#context, {
       memberUpdates: this.#memberUpdates,

@@ -447,3 +447,16 @@ describe('user messages', () => {
     assert.deepEqual(bench.sent(), [{ to: '10.0.0.9', messages: [{ kind: 'user', bytes: Uint8Array.of(5) }] }]);
   });
 });
+
+describe('the check of a silent member', () => {
+  it('ends if the member responds over TCP', () => {
+    const bench = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
+    bench.step({ kind: 'silence', node: 'n2', until: bench.now + 2_000 });
+    const { stream } = bench.dialled()[0] ?? assert.fail();
+    bench.step({ kind: 'streamOpened', stream });
+    bench.step({ kind: 'streamBytes', stream, bytes: encodeAck({ kind: 'ack', sequence: 1, payload: undefined }) });
+    bench.forget();
+    bench.advance(2_000);
+    assert.deepEqual(bench.sentOf('indirectPing'), []);
+  });
+});

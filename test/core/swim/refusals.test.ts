@@ -3,20 +3,33 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { SwimConfig } from '../../../src/core/swim/config.ts';
 import type { SwimEffect } from '../../../src/core/swim/messages.ts';
+import type { StreamId } from '../../../src/model/ids.ts';
 import { encodePing } from '../../../src/wire/memberlist/messages.ts';
 import { alive, SwimHarness, dead } from './harness.ts';
 
 type AskPort = Extract<SwimEffect, { kind: 'tryPort' }>;
 
 class RefusalBench extends SwimHarness {
+  #neighborStream: StreamId | undefined;
+
   constructor(settings: Partial<SwimConfig> = {}) {
     super({ pushPullIntervalMs: 0, ...settings });
   }
 
-  /** Adds the funknode members n2 to n5. The neighbor of n1 is n2, and the neighbor of n5 is n1. */
+  /** Adds the funknode members n2 to n5, of which n5 is the first, and so remains this node's neighbor. */
   withFunknodes(): this {
-    for (const n of [2, 3, 4, 5]) this.delegate.funknodes.add(`n${n}`);
-    return this.withMembers(5);
+    this.delegate.funknodes.add('n5');
+    this.hear(alive(5, 1));
+    this.#neighborStream = this.dialled()[0]?.stream;
+    this.withMembers(5);
+    for (const n of [2, 3, 4]) this.delegate.funknodes.add(`n${n}`);
+    return this;
+  }
+
+  loseNeighbor(): void {
+    const stream = this.#neighborStream ?? assert.fail();
+    this.step({ kind: 'streamOpened', stream });
+    this.step({ kind: 'streamClosed', stream, error: undefined });
   }
 
   asked(): AskPort[] {
@@ -51,7 +64,7 @@ class RefusalBench extends SwimHarness {
 
 test('a member whose port refuses connections for a second is checked by other members', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.losePredecessor();
+  bench.loseNeighbor();
   bench.advance(990);
   assert.deepEqual(bench.asked(), [], 'it may start again');
   bench.advance(20);
@@ -90,7 +103,7 @@ test('a helper that is also refused declares the member dead and notifies all me
 
 test('a process that restarts within the second is not reported', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.losePredecessor();
+  bench.loseNeighbor();
   bench.advance(1_010);
   const [last] = bench.asked();
   bench.hear({ kind: 'ack', sequence: last?.sequence ?? 0, payload: undefined });
@@ -102,7 +115,7 @@ test('a process that restarts within the second is not reported', () => {
 
 test('an ack relayed by another member cancels the check, because only this node is refused', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.losePredecessor();
+  bench.loseNeighbor();
   bench.advance(1_010);
   bench.respond(true);
   const [request] = bench.sentOf('indirectPing').filter(({ message }) => message.isRefused === true);
@@ -115,7 +128,7 @@ test('an ack relayed by another member cancels the check, because only this node
 
 test('after three unanswered port checks, the decision is left to normal suspicion', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.losePredecessor();
+  bench.loseNeighbor();
   bench.advance(1_000);
   for (let tries = 0; tries < 3; tries++) bench.respond(false);
   assert.equal(bench.asked().length, 3);
@@ -127,7 +140,7 @@ test('after three unanswered port checks, the decision is left to normal suspici
 test('a member that has moved to another port in the meantime is not checked again', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.delegate.reclaims = () => true;
-  bench.losePredecessor();
+  bench.loseNeighbor();
   bench.hear(alive(5, 2, { port: 8000 }));
   bench.forget();
   bench.advance(1_100);
@@ -137,7 +150,7 @@ test('a member that has moved to another port in the meantime is not checked aga
 
 test('an update that the member sent before it exited does not cancel the check', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.losePredecessor();
+  bench.loseNeighbor();
   bench.hear(alive(5, 2, { meta: Uint8Array.of(55) }));
   bench.advance(1_010);
   bench.respond(true);
@@ -163,7 +176,7 @@ test('a neighbor that is unreachable over TCP is not dialed repeatedly', () => {
 
 test('a process that claims the name from another port delays the verdict', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.losePredecessor();
+  bench.loseNeighbor();
   bench.advance(800);
   bench.hear(alive(5, 1, { port: 8000 }));
   bench.forget();
@@ -228,5 +241,11 @@ test('a member that has never accepted a connection must refuse UDP too, because
   bench.hear(alive(2, 1));
   const stream = bench.dialled().at(-1)?.stream ?? assert.fail();
   bench.step({ kind: 'streamClosed', stream, error: 'connection refused' });
+  assert.notEqual(bench.asked()[0]?.bytes, undefined);
+});
+
+test('so must a member that closes a connection that it has opened itself', () => {
+  const bench = new RefusalBench().withFunknodes();
+  bench.losePredecessor();
   assert.notEqual(bench.asked()[0]?.bytes, undefined);
 });

@@ -6,7 +6,7 @@ import { findFailingTests } from '../planted/planted-tests.ts';
 import { plant, removePlanted } from '../planted/planting.ts';
 
 const BREAKS: readonly (readonly [rule: string, broken: string, foundBy: string])[] = [
-  ['this.end(ping.check.row.name);', ';', 'is reached by only one member'],
+  ['this.end(ping.check.row.name);', ';', 'is cut off from the leader'],
   ['2 * recent.length > present.length &&', '', 'pauses, and has a leader whose network stalls'],
   ['&& nackedRequestAt >= since', '', 'pauses, and has a leader whose network stalls'],
   ['&& !present.some(isAwaited)', '', 'is reached only by a member that the leader does not reach'],

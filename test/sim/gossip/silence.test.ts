@@ -73,7 +73,7 @@ const HARMLESS: Readonly<Record<string, readonly [fault: Fault, lossMax: number]
 };
 
 /** Returns the times at which members declared anybody dead. */
-function trial(world: GossipWorld, fault: Fault): number[] {
+function trial(world: GossipWorld, fault: Fault, leaseLeftMs: number = LEASE_LEFT_MS): number[] {
   const first = world.below(world.nodes.length);
   const [leader, silent, other] = [0, 1, 2].map((at) => world.nodes[(first + at) % world.nodes.length]);
   assert.ok(leader !== undefined && silent !== undefined && other !== undefined);
@@ -81,7 +81,7 @@ function trial(world: GossipWorld, fault: Fault): number[] {
   const deaths: number[] = [];
   const end = world.watch(({ at, event }) => void (event.kind === 'memberLeft' && deaths.push(at - startedAt)));
   fault({ world, leader, silent, other });
-  world.give(leader, { kind: 'silence', node: silent.name, until: world.now + LEASE_LEFT_MS });
+  world.give(leader, { kind: 'silence', node: silent.name, until: world.now + leaseLeftMs });
   world.run(TRIAL_MS);
   end();
   world.heal();
@@ -102,6 +102,16 @@ for (const count of [3, 12])
           }
         }
       });
+
+    it('is not declared dead if it is cut off from the leader, and its lease is short', () => {
+      const formed = form(count, { seed: 1 });
+      for (let round = 0; round < 10; round++) {
+        formed.world.loss = 0.2;
+        assert.deepEqual(trial(formed.world, cutFromLeader, 700), []);
+        formed.world.loss = 0;
+        settle(formed);
+      }
+    });
 
     it('is dead for everyone when its lease ends, if its host is off', () => {
       for (let seed = 1; seed <= SEEDS; seed++) {
