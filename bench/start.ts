@@ -1,71 +1,83 @@
 /**
  * Measures the CPU time (across all threads) that a node needs to become Operational, and its memory usage at that
- * point, with and without `--secure`. CPU time depends less on machine load than elapsed time does. An empty process is
- * measured as a baseline.
+ * point. CPU time depends less on machine load than elapsed time does. A first start has neither data nor a compile
+ * cache, and a restart has both. It also measures `funkctl status`, and an empty process as a baseline.
  *
- * Usage: `node dist/bench/start.js --trials 9`. Set `BESIDE=/path/to/cmd/funknode/main.js` to alternate with another
- * build.
+ * Usage: `node dist/bench/start.js --trials 9`. Set `BESIDE=/path/to/cmd/funknode/start.js` to alternate with another
+ * build, and to print the ratios of the pairs.
  */
-import { readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { inOwnNetwork } from './lib/own-network.ts';
-import { Program, scratch, type ResourceUsage } from './lib/program.ts';
-import { print, printHead, printSpread } from './lib/report.ts';
+import { listBuilds } from './lib/builds.ts';
 import { parseOptions } from './lib/options.ts';
+import { inOwnNetwork } from './lib/own-network.ts';
+import { Program, scratch } from './lib/program.ts';
+import { print, printHead, printSpread } from './lib/report.ts';
 
 const OWN = fileURLToPath(new URL('../cmd/funknode/start.js', import.meta.url));
-const NOTHING = 'console.log(0); setInterval(() => undefined, 1e6)';
 
-const flags = parseOptions({ trials: { fallback: 9, least: 1, most: 1_000 } });
+const flags = parseOptions({ trials: { fallback: 9, least: 1, most: 1_000 }, security: { choices: ['none', 'tls'] } });
 
-/** Returns the resources that the program has used when it prints a line containing `sign`, and kills it. */
-async function measureUsageAt(sign: string, args: readonly string[]): Promise<ResourceUsage> {
-  let program: Program | undefined;
-  const use = await new Promise<ResourceUsage>((resolve, reject) => {
-    const started = new Program([process.execPath, ...args], (line) => {
-      if (line.includes(sign)) resolve(started.use());
+/** The results of one trial, by the name of the measurement, which ends with its unit. */
+type Trial = Map<string, number>;
+
+/** Resolves when the node is Operational. */
+function startNode(args: readonly string[]): Promise<Program> {
+  return new Promise((resolve, reject) => {
+    const node = new Program([process.execPath, ...args], (line) => {
+      if (line.includes('"to":"Operational"')) resolve(node);
     });
-    program = started;
-    void started.ended.then(() => reject(new Error(`it ended: ${args.join(' ')}`)));
+    void node.ended.then(() => reject(new Error(`it ended: ${args.join(' ')}`)));
   });
-  await program?.kill();
-  return use;
 }
 
-// A secured node writes a credential to this directory.
-process.env['XDG_CONFIG_HOME'] = scratch;
+/** Runs Node.js until it exits, and returns its CPU time. */
+function cpuMsOf(...args: string[]): number {
+  const script = 'TIMEFORMAT="%3U %3S"; { time "$@" >/dev/null 2>&1; } 2>&1';
+  const seconds = execFileSync('bash', ['-c', script, 'bash', process.execPath, ...args], { encoding: 'latin1' });
+  return seconds.split(' ').reduce((sum, part) => sum + 1_000 * Number(part), 0);
+}
+
+async function runTrial(main: string): Promise<Trial> {
+  const home = mkdtempSync(join(scratch, 'home-'));
+  Object.assign(process.env, { XDG_CONFIG_HOME: home, XDG_CACHE_HOME: home });
+  const args = [main, '--interface', '127.0.0.1', '--bootstrap', '--data-dir', join(home, 'data')];
+  args.push('--log-format', 'json', ...(flags.security === 'tls' ? ['--secure'] : []));
+  const trial: Trial = new Map();
+  for (const start of ['first start', 'restart']) {
+    const node = await startNode(args);
+    const { cpuMs, rssMiB } = node.use();
+    trial.set(`${start}: CPU time, ms`, cpuMs).set(`${start}: memory (RSS), MiB`, rssMiB);
+    if (start === 'restart')
+      for (const run of ['first', 'later']) {
+        const funkctl = [join(main, '../../funkctl/start.js'), '--endpoint', '127.0.0.1:7948', 'status'];
+        trial.set(`funkctl status, ${run} run: CPU time, ms`, cpuMsOf(...funkctl));
+      }
+    // Node.js writes the compile cache when it exits.
+    node.signal('SIGTERM');
+    await node.ended;
+  }
+  return trial.set('node alone: CPU time, ms', cpuMsOf('-e', ''));
+}
 
 await inOwnNetwork(async () => {
-  const beside = process.env['BESIDE'];
-  const programs = new Map([
-    ['funknode', [OWN]],
-    ['funknode --secure', [OWN, '--secure']],
-    ...(beside === undefined ? [] : [[beside, [beside]] as const]),
-  ]);
-  printHead(`node startup: ${flags.trials} trials, ${readFileSync('/proc/sys/kernel/osrelease', 'latin1').trim()}`);
-  const uses = new Map<string, ResourceUsage[]>([...programs.keys(), 'node alone'].map((name) => [name, []]));
+  printHead(`node startup: ${flags.trials} trials, security ${flags.security}`);
+  const builds = listBuilds().map((main = OWN) => ({ main, trials: [] as Trial[] }));
   // Trial -1 populates the page cache and is not counted.
-  for (let trial = -1; trial < flags.trials; trial++) {
-    for (const [name, program] of programs) {
-      const data = join(scratch, `${[...programs.keys()].indexOf(name)}-${trial}`);
-      const cluster = ['--interface', '127.0.0.1', '--bootstrap', '--data-dir', data, '--log-format', 'json'];
-      const use = await measureUsageAt('"to":"Operational"', [...program, ...cluster]);
-      if (trial >= 0) uses.get(name)?.push(use);
+  for (let at = -1; at < flags.trials; at++)
+    for (const { main, trials } of at % 2 === 0 ? builds : builds.toReversed()) {
+      const trial = await runTrial(main);
+      if (at >= 0) trials.push(trial);
     }
-    if (trial >= 0) uses.get('node alone')?.push(await measureUsageAt('0', ['-e', NOTHING]));
-  }
-  for (const [name, all] of uses) {
+  for (const name of builds[0]?.trials[0]?.keys() ?? []) {
+    const [own = [], beside] = builds.map(({ trials }) => trials.map((trial) => trial.get(name) ?? Number.NaN));
     print(name);
-    printSpread(
-      '  CPU time',
-      all.map(({ cpuMs }) => cpuMs),
-      'ms',
-    );
-    printSpread(
-      '  memory (RSS)',
-      all.map(({ rssMiB }) => rssMiB),
-      'MiB',
-    );
+    printSpread('  this build', own, '');
+    if (beside === undefined) continue;
+    printSpread('  the other build', beside, '');
+    const ratios = own.map((value, at) => value / (beside[at] ?? Number.NaN));
+    printSpread('  ratio', ratios, '', 2);
   }
 });

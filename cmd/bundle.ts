@@ -1,5 +1,6 @@
 /** Runs a program from `dist/bundle`. */
 import { createRequire } from 'node:module';
+import { enableCompileCache } from './compile-cache.ts';
 
 /**
  * The packages that `funkctl` loads from a part of their own, because not every command needs them. `funknode` serves
@@ -12,12 +13,10 @@ const BASE: URL = new URL('../', import.meta.url);
 
 const requireInstalled: NodeJS.Require = createRequire(import.meta.url);
 // `require` is faster here because `import` evaluates every lazy export of a built-in module.
-const { readFileSync, statSync } = requireInstalled('node:fs') as typeof import('node:fs');
-const { fileURLToPath } = requireInstalled('node:url') as typeof import('node:url');
-const vm = requireInstalled('node:vm') as typeof import('node:vm');
+const { statSync } = requireInstalled('node:fs') as typeof import('node:fs');
 
 /** The exports of a file in `dist/bundle`: one loader function for each of its modules. */
-type Part = Record<string, () => unknown>;
+type Part = Record<string, (argument?: unknown) => unknown>;
 
 /**
  * Matches Node.js flags that need the original source positions, or that preload code that may patch packages (for
@@ -38,6 +37,8 @@ export function startBundle(name: string): boolean {
   if (compiledAt !== undefined && (isInstrumented || (modifiedAt('.bundled') ?? 0) < compiledAt)) return false;
   const runtime = requireInstalled('../bundle/runtime.cjs') as typeof import('../src/io/runtime.ts');
   runtime.assertSupportedRuntime(name === 'funknode' ? 'node' : 'client');
+  // V8's coverage is less precise for cached code.
+  if (env['NODE_V8_COVERAGE'] === undefined) enableCompileCache();
   const load = name === 'funkctl' && !isInstrumented ? loadWithEmbeddedGrpc : loadPart;
   load(name)[`cmd/${name}/main.js`]?.();
   return true;
@@ -51,13 +52,11 @@ function loadPart(name: string): Part {
   return requireInstalled(`../bundle/${name}.cjs`) as Part;
 }
 
-/** Loads a part with a `require` that returns the embedded copies of `FUNKCTL_GRPC_PACKAGES`. */
+/** Loads a part, and gives it a `require` that returns the embedded copies of `FUNKCTL_GRPC_PACKAGES`. */
 function loadWithEmbeddedGrpc(name: string): Part {
-  const require = (path: string): unknown =>
-    FUNKCTL_GRPC_PACKAGES.includes(path) ? loadPart('grpc-for-funkctl')[path]?.() : requireInstalled(path);
-  const filename = fileURLToPath(new URL(`bundle/${name}.cjs`, BASE));
-  const module = { exports: {}, filename };
-  const run = vm.compileFunction(readFileSync(filename, 'latin1'), ['exports', 'require', 'module'], { filename });
-  run(module.exports, require, module);
-  return module.exports;
+  const part = loadPart(name);
+  part['setRequire']?.((path: string): unknown =>
+    FUNKCTL_GRPC_PACKAGES.includes(path) ? loadPart('grpc-for-funkctl')[path]?.() : requireInstalled(path),
+  );
+  return part;
 }

@@ -34,6 +34,9 @@ const REAL_GLOBALS = {
   'globalThis.Date.now': 'realDateNow',
 };
 
+/** Lets `cmd/bundle.ts` choose between the embedded and the installed packages. */
+const SET_REQUIRE = { js: 'exports.setRequire = (load) => { require = load; };' };
+
 const OPTIONS = {
   bundle: true,
   write: false,
@@ -83,7 +86,7 @@ export async function bundleCode(esbuild, root, entries) {
     node: withoutPackages(modulesOf('node'), ['client']),
     funknode: withoutPackages(['cmd/funknode/main.js'], ['client', 'node']),
     // funkctl has its own copy of the modules and packages that it needs, so that it starts quickly.
-    funkctl: bundle(moduleTable(['cmd/funkctl/main.js']), { external: FUNKCTL_GRPC_PACKAGES }),
+    funkctl: bundle(moduleTable(['cmd/funkctl/main.js']), { external: FUNKCTL_GRPC_PACKAGES, footer: SET_REQUIRE }),
     'grpc-for-funkctl': bundle(table(FUNKCTL_GRPC_PACKAGES, '')),
     runtime: alone('src/io/runtime.js', { target: 'node12' }),
     'node-worker': `require('./node.cjs')['${NODE_WORKER}']();\n`,
@@ -104,7 +107,7 @@ export async function bundleCode(esbuild, root, entries) {
 
 /**
  * Escapes the non-ASCII characters that esbuild leaves in comments and regular expressions. A single one would make V8
- * store the whole file with two bytes per character, and `cmd/bundle.ts` reads the files as Latin-1.
+ * store the whole file with two bytes per character.
  */
 function toAscii(code) {
   return code.replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);

@@ -3,7 +3,6 @@
  * long, and those files are not included in an application's bundle.
  */
 import { readdirSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { loadSync } from '@grpc/proto-loader';
 import { protoPath } from 'grpc-health-check';
@@ -22,6 +21,18 @@ const MANAGEMENT_FILES = [
   'funk/v1/ownership.proto',
 ];
 const FOLDERS = ['clusterfunk', 'funk/v1'];
+/** The fields of a descriptor that list its named children. */
+const DECLARATIONS = ['service', 'method', 'messageType', 'nestedType', 'field', 'oneofDecl', 'enumType', 'value'];
+const REFLECTED_FILE = `/** One package of the management port. It does not depend on any other. */
+export interface ReflectedFile {
+  readonly name: string;
+  readonly package: string;
+  readonly services: readonly string[];
+  /** The names that it declares, without the package, separated by spaces. */
+  readonly symbols: string;
+  /** The FileDescriptorProto, in base64. */
+  readonly descriptor: string;
+}`;
 
 export function writeDefinitions(protoFolder, outDir) {
   const definitions = (name, files) => {
@@ -37,15 +48,35 @@ export function writeDefinitions(protoFolder, outDir) {
       `${['// Generated from proto/ by `npm run gen`.', ...statements].join('\n\n')}\n`,
     );
   const files = FOLDERS.flatMap((folder) => readdirSync(join(protoFolder, folder)).map((name) => `${folder}/${name}`));
-  const reflection = createRequire(import.meta.url).resolve(
-    '@grpc/reflection/build/proto/grpc/reflection/v1/reflection.proto',
-  );
   write('definitions.ts', definitions('DEFINITIONS', [...files.sort(), protoPath]));
+  const reflected = JSON.stringify(fileDescriptors(protoFolder).map(reflectedFile), undefined, 1);
   write(
     'reflection-definitions.ts',
-    definitions('REFLECTION_DEFINITIONS', [reflection]),
-    `/** The FileDescriptorProto of each package of the management port, in base64. */\nexport const FILE_DESCRIPTORS: readonly string[] = ${JSON.stringify(fileDescriptors(protoFolder), undefined, 1)};`,
+    REFLECTED_FILE,
+    `export const REFLECTED_FILES: readonly ReflectedFile[] = ${reflected};`,
   );
+}
+
+function reflectedFile(file) {
+  return {
+    name: file.name,
+    package: file.package,
+    services: file.service.map(({ name }) => `${file.package}.${name}`),
+    symbols: symbolsIn(file, file.package).join(' '),
+    descriptor: Buffer.from(descriptor.FileDescriptorProto.encode(file).finish()).toString('base64'),
+  };
+}
+
+/** Returns the names of everything that a descriptor declares, at any depth. */
+function symbolsIn(parent, ownPackage) {
+  // Reflection sends one file in each response, so a client could not resolve a type from another package.
+  for (const type of [parent.typeName, parent.inputType, parent.outputType])
+    if (type?.startsWith('.') && !type.startsWith(`.${ownPackage}.`))
+      throw new Error(`${ownPackage} uses ${type}, but reflection does not support imports between packages`);
+  return DECLARATIONS.flatMap((list) => parent[list] ?? []).flatMap((child) => [
+    child.name,
+    ...symbolsIn(child, ownPackage).map((name) => `${child.name}.${name}`),
+  ]);
 }
 
 /** Returns the file descriptors, with field names exactly as written in the files. */
@@ -58,7 +89,7 @@ function fileDescriptors(protoFolder) {
   return [...new Set(descriptors.map((bytes) => bytes.toString('base64')))].map((text) => {
     const file = descriptor.FileDescriptorProto.decode(Buffer.from(text, 'base64'));
     file.messageType.forEach(nameMapEntries);
-    return Buffer.from(descriptor.FileDescriptorProto.encode(file).finish()).toString('base64');
+    return file;
   });
 }
 

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** `npm run gen` copies protobuf definitions from these packages to `src/gen`, so esbuild does not report them. */
-const DEFINITION_PACKAGES = ['@grpc/reflection', 'grpc-health-check'];
+const DEFINITION_PACKAGES = ['grpc-health-check'];
 const PACKAGE_DIRECTORY = /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/;
 const LICENSE_FILE = /^(?:licen[cs]e|copying)\b/i;
 const NOTICE_FILE = /^notice\b/i;

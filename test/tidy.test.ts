@@ -105,7 +105,6 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
     'bench',
   ],
   '@grpc/proto-loader': ['src/servers/management', 'src/gen', 'examples'],
-  '@grpc/reflection': ['src/servers/management'],
   '@opentelemetry/api': ['src/routing/shared'],
   croner: ['src/recipes', 'bench'],
   protobufjs: ['src/api/management', 'src/servers/management'],

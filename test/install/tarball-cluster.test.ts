@@ -14,7 +14,6 @@ import { itInSoak } from '../support/soak-only.ts';
 const DEPENDENCIES = [
   '@grpc/grpc-js',
   '@grpc/proto-loader',
-  '@grpc/reflection',
   'commander',
   'multicast-dns',
   'pino',

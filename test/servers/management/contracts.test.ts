@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { describe, it } from 'node:test';
 import { loadSync } from '@grpc/proto-loader';
-import { FILE_DESCRIPTORS } from '../../../src/gen/reflection-definitions.ts';
+import { REFLECTED_FILES } from '../../../src/gen/reflection-definitions.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { ROOT } from '../../tools/source-tree.ts';
 
@@ -86,7 +86,7 @@ describe('proto/', () => {
   });
 
   it('has map fields that reflection describes with the entry names that its clients require', () => {
-    const described = FILE_DESCRIPTORS.map((text) => Buffer.from(text, 'base64').toString('latin1')).join('');
+    const described = REFLECTED_FILES.map(({ descriptor }) => atob(descriptor)).join('');
     const fields = filesBelow(join(ROOT, 'proto'), '.proto').flatMap((file) => [
       ...readFileSync(join(ROOT, 'proto', file), 'utf8').matchAll(/\bmap\s*<.*?>\s*(\w+)/g),
     ]);

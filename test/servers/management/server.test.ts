@@ -1,20 +1,17 @@
-/** Tests the management server itself: binding, health checks, reflection, malformed input, limits and shutdown. */
+/** Tests the management server itself: binding, health checks, malformed input, limits and shutdown. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import {
   Client,
-  type ClientDuplexStream,
   credentials,
   Metadata,
   type ServiceDefinition,
   type ServiceError,
   status,
 } from '@grpc/grpc-js';
-import { loadSync, type PackageDefinition } from '@grpc/proto-loader';
+import { loadSync } from '@grpc/proto-loader';
 import { protoPath } from 'grpc-health-check';
 import { connectManagement } from '../../../src/client.ts';
 import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
@@ -174,97 +171,6 @@ describe('grpc.health.v1', () => {
     assert.deepEqual(seen, ['SERVING', 'NOT_SERVING', 'SERVING', 'NOT_SERVING']);
     await node.server.close();
     client.close();
-  });
-});
-
-describe('server reflection', () => {
-  const require = createRequire(import.meta.url);
-  const folder = join(dirname(require.resolve('@grpc/reflection/package.json')), 'build/proto');
-  const contract: PackageDefinition = loadSync('grpc/reflection/v1/reflection.proto', {
-    includeDirs: [folder],
-    defaults: true,
-    keepCase: true,
-  });
-  const service = contract['grpc.reflection.v1.ServerReflection'] as ServiceDefinition;
-
-  type Reflected = {
-    error_response: object | null;
-    list_services_response: { service: { name: string }[] } | null;
-    file_descriptor_response: { file_descriptor_proto: Buffer[] } | null;
-  };
-
-  function reflect(node: ServedNode, request: object): Promise<Reflected> {
-    const method = service['ServerReflectionInfo'];
-    assert(method !== undefined);
-    const client = clientOf(node);
-    const read = method.responseDeserialize as (bytes: Buffer) => Reflected;
-    const stream: ClientDuplexStream<object, Reflected> = client.makeBidiStreamRequest(
-      method.path,
-      method.requestSerialize,
-      read,
-    );
-    return new Promise((resolve, reject) => {
-      stream.on('data', (answer: Reflected) => {
-        stream.end();
-        client.close();
-        resolve(answer);
-      });
-      stream.on('error', reject);
-      stream.write(request);
-    });
-  }
-
-  it('lists every service and describes their messages', async () => {
-    const node = await serve(aNode());
-    const listed = (await reflect(node, { list_services: '' })).list_services_response;
-    const names = listed?.service.map((one) => one.name).sort() ?? [];
-    const own = ['Kv', 'Node', 'Operations', 'Ownership', 'Security'].map((name) => `funk.v1.${name}`);
-    assert.deepEqual(names, [
-      'clusterpb.ClusterLeaderService',
-      ...own,
-      'grpc.health.v1.Health',
-      'managepb.ClusterManagement',
-    ]);
-    for (const symbol of [
-      'funk.v1.Node',
-      'funk.v1.WatchResponse',
-      'managepb.Error',
-      'managepb.ClusterManagement.AddNode',
-    ]) {
-      assert.equal((await reflect(node, { file_containing_symbol: symbol })).error_response ?? null, null, symbol);
-    }
-    await node.server.close();
-  });
-
-  it("names a map's entry type as protoc does, because grpcurl rejects the file otherwise", async () => {
-    const node = await serve(aNode());
-    const answer = await reflect(node, { file_containing_symbol: 'grpc.health.v1.Health' });
-    await node.server.close();
-    const file = Buffer.concat(answer.file_descriptor_response?.file_descriptor_proto ?? []).toString('latin1');
-    // The name appears once in the field, and once in the nested type.
-    assert.deepEqual(file.match(/Statuses\w*/g), ['StatusesEntry', 'StatusesEntry']);
-  });
-
-  it('rejects malformed messages, and keeps serving', async () => {
-    const node = await serve(aNode());
-    const client = clientOf(node);
-    const same = (bytes: Buffer): Buffer => bytes;
-    for (const version of ['v1', 'v1alpha']) {
-      const path = `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`;
-      const stream = client.makeBidiStreamRequest(path, same, same);
-      const failed = new Promise<ServiceError>((resolve) =>
-        stream.on('error', (error: ServiceError) => resolve(error)),
-      );
-      stream.on('data', () => undefined);
-      // Wire type 6 does not exist.
-      for (let sent = 0; sent < 3; sent++) stream.write(Buffer.from([0x7e, 0x01]));
-      const { code, details } = await failed;
-      assert.equal(code, status.INTERNAL);
-      assert.match(details, /^Error deserializing request/);
-    }
-    client.close();
-    assert.equal((await reflect(node, { list_services: '' })).error_response ?? null, null);
-    await node.server.close();
   });
 });
 
