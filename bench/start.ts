@@ -9,6 +9,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { listBuilds } from './lib/builds.ts';
 import { parseOptions } from './lib/options.ts';
@@ -17,6 +18,8 @@ import { Program, scratch } from './lib/program.ts';
 import { print, printHead, printSpread } from './lib/report.ts';
 
 const OWN = fileURLToPath(new URL('../cmd/funknode/start.js', import.meta.url));
+/** A node has filled its compile cache after this long. */
+const FILL_CACHE_MS = 4_000;
 
 const flags = parseOptions({ trials: { fallback: 9, least: 1, most: 1_000 }, security: { choices: ['none', 'tls'] } });
 
@@ -55,7 +58,7 @@ async function runTrial(main: string): Promise<Trial> {
         const funkctl = [join(main, '../../funkctl/start.js'), '--endpoint', '127.0.0.1:7948', 'status'];
         trial.set(`funkctl status, ${run} run: CPU time, ms`, cpuMsOf(...funkctl));
       }
-    // Node.js writes the compile cache when it exits.
+    if (start === 'first start') await sleep(FILL_CACHE_MS);
     node.signal('SIGTERM');
     await node.ended;
   }

@@ -8,6 +8,10 @@ import { enableCompileCache } from './compile-cache.ts';
  */
 export const FUNKCTL_GRPC_PACKAGES: readonly string[] = ['@grpc/grpc-js', 'protobufjs/light.js'];
 
+/** A node has normally started by then, and V8 has not yet discarded the code that only its startup needs. */
+const FILL_CACHE_AFTER_MS = 3_000;
+const FILL_CACHE_STEP_MS = 250;
+
 /** The `dist/` directory of the compiled package. */
 const BASE: URL = new URL('../', import.meta.url);
 
@@ -28,7 +32,7 @@ const MODULE_FLAGS = /(?:^|\s)(?:--enable-source-maps|--import|--require|-r|--lo
  * Starts the bundled program. Returns false without starting it when running from a source checkout in which the
  * unbundled modules should be used instead.
  */
-export function startBundle(name: string): boolean {
+export function startBundle(name: 'funknode' | 'funkctl'): boolean {
   const { execArgv, env } = process;
   const isInstrumented =
     MODULE_FLAGS.test([...execArgv, env['NODE_OPTIONS'] ?? ''].join(' ')) || env['NODE_V8_COVERAGE'] !== undefined;
@@ -37,11 +41,32 @@ export function startBundle(name: string): boolean {
   if (compiledAt !== undefined && (isInstrumented || (modifiedAt('.bundled') ?? 0) < compiledAt)) return false;
   const runtime = requireInstalled('../bundle/runtime.cjs') as typeof import('../src/io/runtime.ts');
   runtime.assertSupportedRuntime(name === 'funknode' ? 'node' : 'client');
-  // V8's coverage is less precise for cached code.
-  if (env['NODE_V8_COVERAGE'] === undefined) enableCompileCache();
-  const load = name === 'funkctl' && !isInstrumented ? loadWithEmbeddedGrpc : loadPart;
-  load(name)[`cmd/${name}/main.js`]?.();
+  if (name === 'funknode') prepareNode();
+  else if (!isInstrumented) prepareFunkctl();
+  loadPart(name)[`cmd/${name}/main.js`]?.();
   return true;
+}
+
+function prepareNode(): void {
+  // Each step blocks the node briefly, so they are spread out.
+  for (const [at, step] of cacheParts('client', 'node', 'funknode').entries())
+    setTimeout(step, FILL_CACHE_AFTER_MS + at * FILL_CACHE_STEP_MS).unref();
+}
+
+/** Gives `funkctl` a `require` that returns the embedded copies of `FUNKCTL_GRPC_PACKAGES`. */
+function prepareFunkctl(): void {
+  const steps = cacheParts('funkctl', 'grpc-for-funkctl');
+  loadPart('funkctl')['setRequire']?.((path: string): unknown => {
+    if (!FUNKCTL_GRPC_PACKAGES.includes(path)) return requireInstalled(path);
+    // Only a command that calls a node fills the cache, because it runs the code that most commands need.
+    for (const step of steps.splice(0)) process.once('exit', step);
+    return loadPart('grpc-for-funkctl')[path]?.();
+  });
+}
+
+function cacheParts(...names: string[]): (() => void)[] {
+  const files = names.map((name) => requireInstalled.resolve(`../bundle/${name}.cjs`));
+  return enableCompileCache(files, requireInstalled);
 }
 
 function modifiedAt(path: string): number | undefined {
@@ -50,13 +75,4 @@ function modifiedAt(path: string): number | undefined {
 
 function loadPart(name: string): Part {
   return requireInstalled(`../bundle/${name}.cjs`) as Part;
-}
-
-/** Loads a part, and gives it a `require` that returns the embedded copies of `FUNKCTL_GRPC_PACKAGES`. */
-function loadWithEmbeddedGrpc(name: string): Part {
-  const part = loadPart(name);
-  part['setRequire']?.((path: string): unknown =>
-    FUNKCTL_GRPC_PACKAGES.includes(path) ? loadPart('grpc-for-funkctl')[path]?.() : requireInstalled(path),
-  );
-  return part;
 }

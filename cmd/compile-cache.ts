@@ -5,22 +5,60 @@
 import type { Stats } from 'node:fs';
 
 // `import` would evaluate every lazy export of these modules.
-const { existsSync, lstatSync, mkdirSync, realpathSync } = process.getBuiltinModule('node:fs');
+const { existsSync, lstatSync, mkdirSync, realpathSync, writeFileSync } = process.getBuiltinModule('node:fs');
 const { dirname, isAbsolute, join } = process.getBuiltinModule('node:path');
+const modules = process.getBuiltinModule('node:module');
 
 const DIRECTORY = 'funknode-compile-cache';
 const WRITABLE_BY_OTHERS = 0o022;
 /** In a directory with this bit, such as `/tmp`, only an entry's owner can rename or delete it. */
 const STICKY = 0o1000;
 
-/** Does nothing if there is no private directory, or if the user has configured the cache. */
-export function enableCompileCache(): void {
-  const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
+/**
+ * Enables the cache, unless there is no private directory or the user has configured it. If the program's `files` are
+ * not in it yet, this returns the steps that add them, which should run once the program has done its usual work.
+ *
+ * Node.js caches a file as it is when it has been loaded, but V8 compiles most functions on their first call, which
+ * takes a quarter of a node's startup. So the files are first loaded without the cache. When they are loaded again, V8
+ * reuses the functions that it has compiled in the meantime, and Node.js caches those too.
+ */
+export function enableCompileCache(files: readonly string[], load: NodeJS.Require): (() => void)[] {
+  const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE, NODE_V8_COVERAGE } = process.env;
   // Windows has no user IDs, so the directory's permissions cannot be checked.
   const user = process.geteuid?.();
-  if (NODE_COMPILE_CACHE || NODE_DISABLE_COMPILE_CACHE !== undefined || user === undefined) return;
-  const directory = privateCacheDirectory(process.env, user);
-  if (directory !== undefined) process.getBuiltinModule('node:module').enableCompileCache(directory);
+  // V8's coverage is less precise for cached code.
+  const isUnwanted = NODE_COMPILE_CACHE || NODE_V8_COVERAGE || NODE_DISABLE_COMPILE_CACHE !== undefined;
+  const directory = isUnwanted || user === undefined ? undefined : privateCacheDirectory(process.env, user);
+  if (directory === undefined) return [];
+  // The marker only saves time. Node.js checks that an entry matches its source.
+  const marker = join(directory, [process.version, ...files.map((file) => lstatSync(file).ctimeMs)].join('-'));
+  const isFilled = existsSync(marker);
+  if (!isFilled) for (const file of files) load(file);
+  modules.enableCompileCache(directory);
+  if (isFilled) return [];
+  const write = (): void => {
+    modules.flushCompileCache();
+    writeFileSync(marker, '');
+  };
+  return [...files.map((file) => () => loadAgain(file, load)), write].map((step) => () => {
+    try {
+      // Another process may have been faster.
+      if (!existsSync(marker)) step();
+    } catch {
+      // The disk is full, or the package has been removed. The next start tries again.
+    }
+  });
+}
+
+/** Loading a file of `dist/bundle` runs none of its modules. The second copy is discarded. */
+function loadAgain(file: string, load: NodeJS.Require): void {
+  const first = load.cache[file];
+  Reflect.deleteProperty(load.cache, file);
+  try {
+    load(file);
+  } finally {
+    load.cache[file] = first;
+  }
 }
 
 /**
