@@ -10,8 +10,10 @@ const EMPTY_SERVER = fileURLToPath(new URL('./empty-server.js', import.meta.url)
 const EMPTY_PATH = '/bench.Empty/Respond';
 const EMPTY_PORT = 7960;
 const QUERIES = /^funk\.v1\.Node\/(?:LocateKey|GetStatus)$/;
-const WARM_UP_MS = 3_000;
-const TRIAL_MS = 400;
+/** The lengths are numbers of calls, because V8 optimizes code after a number of runs, however busy the machine is. */
+const WARM_UP_CALLS = 40_000;
+const TRIAL_CALLS = 4_000;
+const STEP_MS = 100;
 
 export interface CostOptions {
   readonly pairs: number;
@@ -29,28 +31,32 @@ export async function measureCallCost(cluster: Cluster, { pairs, depth }: CostOp
   if (said !== 'listening') throw new Error(`the empty server has failed: ${said}`);
 
   /** Returns the CPU time of the whole process for each call, in microseconds. */
-  const costOf = async ({ pid }: Program, target: Target, call: Call, ms: number): Promise<number> => {
+  const costOf = async ({ pid }: Program, target: Target, call: Call, callsMin: number): Promise<number> => {
     const clients = [connect(target, call)];
     await repeat(clients, call, 0);
     const beforeMs = readCpuMs(`/proc/${pid}`);
-    const { calls, errors } = await repeat(clients, call, ms, depth);
+    let calls = 0;
+    while (calls < callsMin) {
+      const outcome = await repeat(clients, call, STEP_MS, depth);
+      if (outcome.errors > 0) throw new Error(`${outcome.errors} calls of ${call.name} have failed`);
+      calls += outcome.calls;
+    }
     const usedMs = readCpuMs(`/proc/${pid}`) - beforeMs;
     closeAll(clients);
-    if (errors > 0) throw new Error(`${errors} calls of ${call.name} have failed`);
     return (1_000 * usedMs) / calls;
   };
   for (const query of READ_CALLS.filter(({ name }) => QUERIES.test(name))) {
     const size = Buffer.alloc(2);
     size.writeUInt16BE(await responseSize(node, query));
     const nothing: Call = { name: 'the empty handler', path: EMPTY_PATH, request: size };
-    const measurePair = async (ms: number): Promise<{ readonly own: number; readonly bare: number }> => ({
-      own: await costOf(cluster.node(cluster.leader), node, query, ms),
-      bare: await costOf(empty, { ...node, port: EMPTY_PORT }, nothing, ms),
+    const measurePair = async (calls: number): Promise<{ readonly own: number; readonly bare: number }> => ({
+      own: await costOf(cluster.node(cluster.leader), node, query, calls),
+      bare: await costOf(empty, { ...node, port: EMPTY_PORT }, nothing, calls),
     });
-    await measurePair(WARM_UP_MS);
+    await measurePair(WARM_UP_CALLS);
     const results = { own: [] as number[], bare: [] as number[], ratio: [] as number[] };
     for (let pair = 0; pair < pairs; pair++) {
-      const { own, bare } = await measurePair(TRIAL_MS);
+      const { own, bare } = await measurePair(TRIAL_CALLS);
       results.own.push(own);
       results.bare.push(bare);
       results.ratio.push(own / bare);

@@ -123,6 +123,12 @@ export function firstRefusal(
   return undefined;
 }
 
+/** Returns true if {@link decide} would allow a request without waiting for anything. */
+export function isAllowedNow(access: AccessControl, caller: Caller, needs: readonly AccessRequirement[]): boolean {
+  const isOutdated = needs.some((need) => access.isOutdated?.(caller, need));
+  return !isOutdated && firstRefusal(access, caller, needs) === undefined;
+}
+
 /**
  * Authorizes a request against the cluster's latest state. Before denying it, this function takes into account any
  * user, permission or token that was just added through another node.
@@ -132,8 +138,7 @@ export async function decide(
   caller: Caller,
   needs: readonly AccessRequirement[],
 ): Promise<Refusal | undefined> {
-  const isOutdated = needs.some((need) => access.isOutdated?.(caller, need));
-  if (!isOutdated && firstRefusal(access, caller, needs) === undefined) return undefined;
+  if (isAllowedNow(access, caller, needs)) return undefined;
   await access.settle(caller, needs);
   return firstRefusal(access, caller, needs);
 }

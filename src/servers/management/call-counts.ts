@@ -10,16 +10,17 @@ export interface CallCount {
 
 /** Counts calls by method and status code. Both come from fixed sets, so the number of rows is bounded. */
 export class CallCounts {
-  readonly #counts = new Map<string, { readonly method: string; readonly code: string; count: number }>();
+  readonly #byMethod: Map<string, Map<string, number>> = new Map();
 
   add(method: string, code: string): void {
-    const key = `${method} ${code}`;
-    const row = this.#counts.get(key);
-    if (row === undefined) this.#counts.set(key, { method, code, count: 1 });
-    else row.count += 1;
+    const byCode = this.#byMethod.get(method) ?? new Map<string, number>();
+    if (byCode.size === 0) this.#byMethod.set(method, byCode);
+    byCode.set(code, (byCode.get(code) ?? 0) + 1);
   }
 
   rows(): readonly CallCount[] {
-    return [...this.#counts.values()].map((row) => ({ ...row }));
+    return [...this.#byMethod].flatMap(([method, byCode]) =>
+      [...byCode].map(([code, count]) => ({ method, code, count })),
+    );
   }
 }

@@ -4,10 +4,10 @@ import {
   ServerInterceptingCall,
   type ServerInterceptingCallInterface,
   type ServerInterceptor,
-  ServerListenerBuilder,
+  type ServerListener,
 } from '@grpc/grpc-js';
 import { toAccessError } from '../../api/access/access-errors.ts';
-import { type AccessControl, decide, isPrivileged, needsChecks } from '../../api/access/access-control.ts';
+import { type AccessControl, decide, isAllowedNow, isPrivileged, needsChecks } from '../../api/access/access-control.ts';
 import { type Caller, type AccessRequirement, isPublic, type Refusal } from '../../model/security/access.ts';
 import { findPolicy, indexByMethod, type Permission } from '../../api/management/methods.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
@@ -95,19 +95,24 @@ export function createAuthInterceptor(
       reportFailure(error, `authorizing ${path.slice(1)}`);
       call.sendStatus(INTERNAL_ERROR);
     };
-    const listener = new ServerListenerBuilder()
-      .withOnReceiveMetadata((metadata, next) => {
-        const check = async (): Promise<void> => {
-          caller = callerOf(call, metadata);
-          const refusal = await authorizeMethod(access, caller, path);
+    const listener: ServerListener = {
+      onReceiveMetadata: (metadata, next) => {
+        const proceed = (refusal: Refusal | undefined): void => {
           authorizedAt = performance.now();
           if (refusal === undefined) next(metadata);
           else call.sendStatus(statusResponse(toAccessError(refusal)));
         };
-        check().catch(fail);
-      })
+        try {
+          caller = callerOf(call, metadata);
+          // Privileged calls are also audited.
+          if (!isPrivileged(need) && isAllowedNow(access, caller, [need])) proceed(undefined);
+          else authorizeMethod(access, caller, path).then(proceed).catch(fail);
+        } catch (error) {
+          fail(error);
+        }
+      },
       // The handler of a single request starts now, and the caller may have lost its permission while it was waiting.
-      .withOnReceiveHalfClose((next) => {
+      onReceiveHalfClose: (next) => {
         const proceed = (refusal: Refusal | undefined): void =>
           refusal === undefined || refusal.kind === 'unready'
             ? next()
@@ -115,8 +120,8 @@ export function createAuthInterceptor(
         if (requestStream || caller === undefined) next();
         else if (performance.now() - authorizedAt < AUTHORIZED_MS) proceed(access.refusal(caller, need));
         else decide(access, caller, [need]).then(proceed).catch(fail);
-      })
-      .build();
+      },
+    };
     return new ServerInterceptingCall(call, { start: (next) => next(listener) });
   };
 }

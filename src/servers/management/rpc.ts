@@ -134,6 +134,39 @@ export class CallAborter {
   }
 }
 
+class RemoteCall<Request> implements UnaryCall<Request> {
+  /**
+   * All calls share this getter. An object literal would create one for each call, which V8 allocates in its old
+   * generation, so that everything that the call refers to would survive until a full garbage collection. It is an own
+   * property, so that `{ ...call }` copies it.
+   */
+  static readonly #SIGNAL: PropertyDescriptor = {
+    enumerable: true,
+    get(this: RemoteCall<unknown>): AbortSignal {
+      return this.#aborter.signal;
+    },
+  };
+
+  readonly request: Request;
+  readonly caller: Caller;
+  readonly hops: number;
+  readonly deadline: Date | number;
+  readonly isRemote = true;
+  declare readonly signal: AbortSignal;
+  readonly #aborter: CallAborter;
+
+  constructor(call: ServerUnaryCall<Request, unknown>, identity: TlsIdentity | undefined, aborter: CallAborter) {
+    const hops = Number(call.metadata.get(HOPS_KEY)[0] ?? 0);
+    this.request = call.request;
+    this.caller = callerOf(call, call.metadata, identity);
+    // Treat an invalid value as already forwarded, so that the call is not forwarded again.
+    this.hops = Number.isSafeInteger(hops) ? hops : 1;
+    this.deadline = call.getDeadline();
+    this.#aborter = aborter;
+    Object.defineProperty(this, 'signal', RemoteCall.#SIGNAL);
+  }
+}
+
 /** Creates a gRPC method that responds with the handler's result, or with the status for the error that it throws. */
 export function unary<Request, Response>(
   context: HandlerContext,
@@ -141,14 +174,16 @@ export function unary<Request, Response>(
 ): handleUnaryCall<Request, Response> {
   return (grpcCall, callback) => {
     const aborter = new CallAborter();
-    const call = toUnaryCall(grpcCall, context.identity, aborter);
+    const respond = (result: UnaryResult<Response>): void =>
+      result.failure === undefined ? callback(null, result.response) : callback(result.failure);
+    const running = runUnary(context, rpc, new RemoteCall(grpcCall, context.identity, aborter), aborter);
+    if (!(running instanceof Promise)) return respond(running);
     const onCancelled = (): void => aborter.abort(new CallerGoneError('the caller cancelled the request'));
     grpcCall.on('cancelled', onCancelled);
-    runUnary(context, rpc, call, aborter)
+    running
       .then((result) => {
         grpcCall.off('cancelled', onCancelled);
-        if (result.failure === undefined) callback(null, result.response);
-        else callback(result.failure);
+        respond(result);
       })
       .catch((error: unknown) => {
         context.reportFailure(error, rpc.method);
@@ -159,27 +194,33 @@ export function unary<Request, Response>(
 
 /**
  * Runs a handler within the method's timeout, counts the call, and records it in the event history. The caller must
- * already be authorized. `aborter` controls `call.signal`.
+ * already be authorized. `aborter` controls `call.signal`. It returns a promise only if the handler does.
  */
-export async function runUnary<Request, Response>(
+export function runUnary<Request, Response>(
   context: HandlerContext,
   { method, handler }: UnaryRpc<Request, Response>,
   call: UnaryCall<Request>,
   aborter: CallAborter,
-): Promise<UnaryResult<Response>> {
-  let response: Response;
-  try {
-    response = await aborter.run(() => handler(context, call), methodTimeoutMs(method), method);
-  } catch (error) {
+): UnaryResult<Response> | Promise<UnaryResult<Response>> {
+  const succeed = (response: Response): UnaryResult<Response> => {
+    const code = errorCodeIn(response);
+    context.counts.add(method, code ?? 'OK');
+    noteCommand(context, method, call, code);
+    return { response };
+  };
+  const fail = (error: unknown): UnaryResult<Response> => {
     context.counts.add(method, status[grpcStatus(error)] ?? 'UNKNOWN');
     reportIfUnexpected(context, method, error);
     noteCommand(context, method, call, errorMessage(error));
     return { failure: statusResponse(error) };
+  };
+  let response: Response | Promise<Response>;
+  try {
+    response = aborter.run(() => handler(context, call), methodTimeoutMs(method), method);
+  } catch (error) {
+    return fail(error);
   }
-  const code = errorCodeIn(response);
-  context.counts.add(method, code ?? 'OK');
-  noteCommand(context, method, call, code);
-  return { response };
+  return response instanceof Promise ? response.then(succeed, fail) : succeed(response);
 }
 
 /**
@@ -275,25 +316,6 @@ export function identifyCaller({ address, certificate, sent }: LocalCaller, iden
       : identifyPeer(certificate, identity)),
   };
   return callerFrom(peer, sent);
-}
-
-function toUnaryCall<Request, Response>(
-  call: ServerUnaryCall<Request, Response>,
-  identity: TlsIdentity | undefined,
-  aborter: CallAborter,
-): UnaryCall<Request> {
-  const hops = Number(call.metadata.get(HOPS_KEY)[0] ?? 0);
-  return {
-    request: call.request,
-    caller: callerOf(call, call.metadata, identity),
-    // Treat an invalid value as already forwarded, so that the call is not forwarded again.
-    hops: Number.isSafeInteger(hops) ? hops : 1,
-    deadline: call.getDeadline(),
-    get signal() {
-      return aborter.signal;
-    },
-    isRemote: true,
-  };
 }
 
 /** Returns the error code in a response from clusterfunk's services, if there is one. */
