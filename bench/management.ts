@@ -26,7 +26,7 @@ const flags = parseOptions({
   callers: { fallback: 1_000, least: 1, most: 6_000 },
   watchers: { fallback: 1_000, least: 0, most: 5_376 },
   'watchers-on': { choices: ['leader', 'all'] },
-  pairs: { fallback: 15, least: 1, most: 1_000 },
+  pairs: { fallback: 5, least: 1, most: 1_000 },
   depth: { fallback: 64, least: 1, most: 128 },
   readers: { fallback: 300, least: 0, most: 6_000 },
 });

@@ -19,7 +19,7 @@ export const PORTS = { gossip: 7946, peer: 7947, management: 7948, http: 7950, e
 export const HOSTS: readonly string[] = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
 const EMBEDDED = fileURLToPath(new URL('./embedded-node.js', import.meta.url));
 /** Real clients run on other machines, so the nodes get the CPU before the load client does. That requires root. */
-const PRIORITY: readonly string[] = ['nice', '-n', '-10'];
+export const PRIORITY: readonly string[] = ['nice', '-n', '-10'];
 const SETTLE_MS = 90_000;
 /** The time after a load in which a lease that it has endangered would expire. */
 const AFTERMATH_MS = 1_000;

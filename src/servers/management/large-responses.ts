@@ -28,6 +28,7 @@ import {
   numberSize,
 } from '../../wire/etcd/message-parts.ts';
 
+const KV_PATHS = `/${KV_SERVICE}/`;
 /** A call is reset if its client reads nothing for this long. */
 const UNREAD_MS = 30_000;
 
@@ -84,7 +85,7 @@ function* resultParts(revision: Revision, result: KvResult, lists: PinnedLists |
 /** Creates the interceptor. It must be the first one, which receives the call that owns the HTTP/2 stream. */
 export function createLargeResponseInterceptor(reportFailure: ReportFailure): ServerInterceptor {
   return ({ path }, call) => {
-    if (path.startsWith(`/${KV_SERVICE}/`)) {
+    if (path.startsWith(KV_PATHS)) {
       const sendMessage = call.sendMessage.bind(call);
       call.sendMessage = (message: unknown, onSent: () => void): void => {
         if (!isLargeReply(message)) return sendMessage(message, onSent);

@@ -6,6 +6,7 @@ import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { authorizeMethod } from './method-permissions.ts';
+import { peerText } from './peer-text.ts';
 import {
   CallAborter,
   type HandlerContext,
@@ -59,7 +60,7 @@ export class LocalMethods {
     if (invalid !== undefined) return refused(status.INVALID_ARGUMENT, `the header ${invalid} must be printable ASCII`);
     const sent = (name: string): string | undefined =>
       CREDENTIAL_HEADERS.includes(name) ? requester.sent(name) : undefined;
-    const caller = identifyCaller({ ...requester, sent }, context.identity);
+    const caller = identifyCaller({ ...requester, address: peerText(requester.address), sent }, context.identity);
     const refusal = await authorizeMethod(context.access, caller, `/${method}`);
     if (refusal !== undefined) return refused(statusResponse(toAccessError(refusal)).code, refusal.reason);
     let request: unknown;

@@ -1,18 +1,12 @@
 /** Defines the permission that each management method requires, and checks it before the method is called. */
-import {
-  type Metadata,
-  ServerInterceptingCall,
-  type ServerInterceptingCallInterface,
-  type ServerInterceptor,
-  type ServerListener,
-} from '@grpc/grpc-js';
+import type { Metadata, ServerInterceptingCall, ServerInterceptor } from '@grpc/grpc-js';
 import { toAccessError } from '../../api/access/access-errors.ts';
 import { type AccessControl, decide, isAllowedNow, isPrivileged, needsChecks } from '../../api/access/access-control.ts';
 import { type Caller, type AccessRequirement, isPublic, type Refusal } from '../../model/security/access.ts';
 import { findPolicy, indexByMethod, type Permission } from '../../api/management/methods.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
-import { peerText } from './peer-text.ts';
+import { type Call, InterceptedCall } from './intercepted-call.ts';
 
 /** The standard gRPC services have no generated types, so they are not in the method table. */
 const STANDARD_METHODS: ReadonlyMap<string, Permission | 'status'> = indexByMethod<Permission | 'status'>({
@@ -68,60 +62,97 @@ export async function authorizeMethod(
   return refusal;
 }
 
-function mayRefuse(access: AccessControl, need: AccessRequirement, call: ServerInterceptingCallInterface): boolean {
+function mayRefuse(access: AccessControl, need: AccessRequirement, call: Call): boolean {
   if (access.isEnforced) return true;
-  return !isPublic(need) && access.isRestricted({ address: peerText(call.getPeer()), identity: undefined });
+  return !isPublic(need) && access.isRestricted({ address: call.getPeer(), identity: undefined });
 }
 
 /** A request that arrives later than this after its headers needs a new confirmation, as the node may be cut off now. */
 const AUTHORIZED_MS = 250;
 
+/** What all calls of one method share. */
+interface Guard {
+  readonly access: AccessControl;
+  readonly callerOf: (call: Call, metadata: Metadata) => Caller;
+  readonly reportFailure: ReportFailure;
+  readonly path: string;
+  readonly requestStream: boolean;
+  readonly need: AccessRequirement;
+}
+
+/** grpc-js reads a request only after the handler's side has received the metadata, which this holds back. */
+class GuardedCall extends InterceptedCall {
+  readonly #guard: Guard;
+  #caller: Caller | undefined;
+  #authorizedAt = 0;
+
+  constructor(call: Call, guard: Guard) {
+    super(call);
+    this.#guard = guard;
+  }
+
+  override onReceiveMetadata(metadata: Metadata): void {
+    const { access, callerOf, path, need } = this.#guard;
+    const proceed = (refusal: Refusal | undefined): void => {
+      this.#authorizedAt = performance.now();
+      if (refusal === undefined) super.onReceiveMetadata(metadata);
+      else this.#refuse(refusal);
+    };
+    try {
+      const caller = callerOf(this.inner, metadata);
+      this.#caller = caller;
+      // Privileged calls are also audited.
+      if (!isPrivileged(need) && isAllowedNow(access, caller, [need])) proceed(undefined);
+      else this.#whenDecided(authorizeMethod(access, caller, path), proceed);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  /** The handler of a single request starts now, and the caller may have lost its permission while it was waiting. */
+  override onReceiveHalfClose(): void {
+    const { access, need, requestStream } = this.#guard;
+    const caller = this.#caller;
+    const proceed = (refusal: Refusal | undefined): void =>
+      refusal === undefined || refusal.kind === 'unready' ? super.onReceiveHalfClose() : this.#refuse(refusal);
+    if (requestStream || caller === undefined) super.onReceiveHalfClose();
+    else if (performance.now() - this.#authorizedAt < AUTHORIZED_MS) proceed(access.refusal(caller, need));
+    else this.#whenDecided(decide(access, caller, [need]), proceed);
+  }
+
+  #whenDecided(decision: Promise<Refusal | undefined>, proceed: (refusal: Refusal | undefined) => void): void {
+    decision.then(proceed).catch((error: unknown) => this.#fail(error));
+  }
+
+  #refuse(refusal: Refusal): void {
+    this.sendStatus(statusResponse(toAccessError(refusal)));
+  }
+
+  #fail(error: unknown): void {
+    this.#guard.reportFailure(error, `authorizing ${this.#guard.path.slice(1)}`);
+    this.sendStatus(INTERNAL_ERROR);
+  }
+}
+
 /**
  * Creates an interceptor that rejects calls before their request is read or decoded. Calls that need no check pass
- * through unchanged.
+ * through unchanged. It must follow `PacedCalls`, which formats the peer's address.
  */
 export function createAuthInterceptor(
   access: AccessControl,
-  callerOf: (call: ServerInterceptingCallInterface, metadata: Metadata) => Caller,
+  callerOf: Guard['callerOf'],
   reportFailure: ReportFailure,
 ): ServerInterceptor {
+  // grpc-js calls an interceptor only for the methods that the server has, so this map is bounded.
+  const guards = new Map<string, Guard | undefined>();
   return ({ path, requestStream }, call) => {
-    const need = permissionForMethod(path);
+    if (!guards.has(path)) {
+      const need = permissionForMethod(path);
+      guards.set(path, need && { access, callerOf, reportFailure, path, requestStream, need });
+    }
+    const guard = guards.get(path);
     // Return the call unwrapped if no check is needed. The cast only satisfies the return type.
-    if (need === undefined || !mayRefuse(access, need, call)) return call as ServerInterceptingCall;
-    let caller: Caller | undefined;
-    let authorizedAt = 0;
-    const fail = (error: unknown): void => {
-      reportFailure(error, `authorizing ${path.slice(1)}`);
-      call.sendStatus(INTERNAL_ERROR);
-    };
-    const listener: ServerListener = {
-      onReceiveMetadata: (metadata, next) => {
-        const proceed = (refusal: Refusal | undefined): void => {
-          authorizedAt = performance.now();
-          if (refusal === undefined) next(metadata);
-          else call.sendStatus(statusResponse(toAccessError(refusal)));
-        };
-        try {
-          caller = callerOf(call, metadata);
-          // Privileged calls are also audited.
-          if (!isPrivileged(need) && isAllowedNow(access, caller, [need])) proceed(undefined);
-          else authorizeMethod(access, caller, path).then(proceed).catch(fail);
-        } catch (error) {
-          fail(error);
-        }
-      },
-      // The handler of a single request starts now, and the caller may have lost its permission while it was waiting.
-      onReceiveHalfClose: (next) => {
-        const proceed = (refusal: Refusal | undefined): void =>
-          refusal === undefined || refusal.kind === 'unready'
-            ? next()
-            : call.sendStatus(statusResponse(toAccessError(refusal)));
-        if (requestStream || caller === undefined) next();
-        else if (performance.now() - authorizedAt < AUTHORIZED_MS) proceed(access.refusal(caller, need));
-        else decide(access, caller, [need]).then(proceed).catch(fail);
-      },
-    };
-    return new ServerInterceptingCall(call, { start: (next) => next(listener) });
+    if (guard === undefined || !mayRefuse(access, guard.need, call)) return call as ServerInterceptingCall;
+    return new GuardedCall(call, guard).asResult();
   };
 }

@@ -4,7 +4,7 @@
  */
 import type { Http2Session, ServerHttp2Stream } from 'node:http2';
 import type { PeerCertificate } from 'node:tls';
-import { ServerInterceptingCall, type ServerInterceptingCallInterface, type ServerInterceptor } from '@grpc/grpc-js';
+import type { Metadata, ServerInterceptor } from '@grpc/grpc-js';
 import { BusyError } from '../../api/kv/kv-errors.ts';
 import { CLUSTER_ID_KEY } from '../../api/management/grpc-options.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
@@ -15,6 +15,8 @@ import type { PresentedCertificate } from '../../io/tls/node-certificates.ts';
 import { RetainedCertificate } from '../../io/tls/retained-certificate.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import type { CallCounts } from './call-counts.ts';
+import { type Call, InterceptedCall } from './intercepted-call.ts';
+import { peerText } from './peer-text.ts';
 
 /** While this many requests and responses are waiting, a connection that already has one of them gets no more. */
 const BACKLOG_MAX = 5_000;
@@ -27,7 +29,6 @@ const BUSY: BusyError = new BusyError(
 // The captured stack would retain the node that has loaded this module, and its store, after that node has stopped.
 BUSY.stack = BUSY.message;
 
-type Call = ServerInterceptingCallInterface;
 type Method = Parameters<ServerInterceptor>[0];
 
 interface Connection {
@@ -35,6 +36,7 @@ interface Connection {
   readonly session: Http2Session | undefined;
   /** grpc-js would parse the client's certificate again for every call, although it cannot change. */
   readonly authContext: ReturnType<Call['getAuthContext']>;
+  /** The client's address, as `peerText` formats it. */
   readonly peer: string;
   isProbing: boolean;
 }
@@ -44,116 +46,139 @@ interface Queues {
   readonly responses: JobQueues;
 }
 
-type Pacing = Pick<Call, 'start' | 'sendMessage'>;
+/** The state that all calls of a port share. */
+interface Port {
+  readonly counts: CallCounts;
+  readonly reportFailure: ReportFailure;
+  readonly calls: Queues;
+  readonly probes: Queues;
+  /** A stream has only one waiting response at a time, and those do not count toward the backlog. */
+  readonly streamed: JobQueues;
+}
 
-/** A responder would send the headers ahead of a waiting message, and cannot supply the peer. */
-class PacedCall extends ServerInterceptingCall {
-  readonly #connection: Connection;
-  readonly #pacing: Pacing;
+/** A call that takes its peer from what was found out once for its connection. */
+class ConnectedCall extends InterceptedCall {
+  protected readonly connection: Connection;
 
-  constructor(call: Call, connection: Connection, pacing: Pacing) {
+  constructor(call: Call, connection: Connection) {
     super(call);
-    this.#connection = connection;
-    this.#pacing = pacing;
-  }
-
-  override start(listener: Parameters<Call['start']>[0]): void {
-    this.#pacing.start(listener);
-  }
-
-  override sendMessage(message: unknown, onSent: () => void): void {
-    this.#pacing.sendMessage(message, onSent);
+    this.connection = connection;
   }
 
   override getAuthContext(): Connection['authContext'] {
-    return this.#connection.authContext;
+    return this.connection.authContext;
   }
 
   override getPeer(): string {
-    return this.#connection.peer;
+    return this.connection.peer;
+  }
+}
+
+/** The call of an application, which never waits. The node responds only once it has authorized and attached it. */
+class OwnershipCall extends ConnectedCall {
+  #isAttached = false;
+
+  override sendMessage(message: unknown, onSent: () => void): void {
+    if (!this.#isAttached) exemptFromThrottle(this.connection.session?.socket);
+    this.#isAttached = true;
+    super.sendMessage(message, onSent);
+  }
+}
+
+class PacedCall extends ConnectedCall {
+  readonly #port: Port;
+  readonly #method: Method;
+  #queues: Queues;
+
+  constructor(call: Call, connection: Connection, port: Port, method: Method) {
+    super(call, connection);
+    this.#port = port;
+    this.#method = method;
+    this.#queues = port.calls;
+  }
+
+  override onReceiveMetadata(metadata: Metadata): void {
+    const { connection } = this;
+    // With this header, the check is a new client's request for the cluster's ID.
+    const isProbe = this.#method.path === PROBE_PATH && metadata.get(CLUSTER_ID_KEY).length === 0;
+    if (isProbe || connection.isProbing) markProbing(connection.session?.socket, isProbe);
+    connection.isProbing = isProbe;
+    if (isProbe) this.#queues = this.#port.probes;
+    super.onReceiveMetadata(metadata);
+  }
+
+  override onReceiveMessage(message: unknown): void {
+    // If a method has a single request, grpc-js calls its handler when the client has finished sending.
+    if (this.#method.requestStream) this.#receive(() => super.onReceiveMessage(message));
+    else super.onReceiveMessage(message);
+  }
+
+  override onReceiveHalfClose(): void {
+    this.#receive(() => super.onReceiveHalfClose());
+  }
+
+  override onCancel(): void {
+    noteInput();
+    super.onCancel();
+  }
+
+  override sendMessage(message: unknown, onSent: () => void): void {
+    const queue = this.#method.responseStream ? this.#port.streamed : this.#queues.responses;
+    this.#run(queue, () => super.sendMessage(message, onSent));
+  }
+
+  #receive(deliver: () => void): void {
+    const { path, requestStream } = this.#method;
+    noteInput();
+    if (!requestStream && isFull(this.#queues, this.connection)) {
+      this.#port.counts.add(path.slice(1), 'RESOURCE_EXHAUSTED');
+      return this.sendStatus(statusResponse(BUSY));
+    }
+    this.#run(this.#queues.requests, () => {
+      if (!this.isOver) deliver();
+      else if (!requestStream) this.#port.counts.add(path.slice(1), 'CANCELLED');
+    });
+  }
+
+  #run(queue: JobQueues, job: () => void): void {
+    queue.run(this.connection, () => {
+      try {
+        job();
+      } catch (error) {
+        this.#port.reportFailure(error, this.#method.path.slice(1));
+        this.sendStatus(INTERNAL_ERROR);
+      }
+    });
   }
 }
 
 export class PacedCalls {
-  readonly #counts: CallCounts;
-  readonly #reportFailure: ReportFailure;
+  readonly #port: Port;
   readonly #connections: WeakMap<object, Connection> = new WeakMap();
-  readonly #calls: Queues = { requests: new JobQueues(), responses: new JobQueues() };
-  readonly #probes: Queues = { requests: new JobQueues(), responses: new JobQueues() };
-  /** A stream has only one waiting response at a time, and those do not count toward the backlog. */
-  readonly #streamed: JobQueues = new JobQueues();
 
   constructor(counts: CallCounts, reportFailure: ReportFailure) {
-    this.#counts = counts;
-    this.#reportFailure = reportFailure;
+    const queues = (): Queues => ({ requests: new JobQueues(), responses: new JobQueues() });
+    this.#port = { counts, reportFailure, calls: queues(), probes: queues(), streamed: new JobQueues() };
   }
 
   /** It must receive the call that owns the HTTP/2 stream. */
   readonly interceptor: ServerInterceptor = (method, call) => {
     const connection = this.#connectionOf(call);
     noteInput();
-    const isOwn = method.path === OWN_PATH;
-    const pacing = isOwn ? exemptOnceAttached(call, connection) : this.#pace(call, connection, method);
-    return new PacedCall(call, connection, pacing);
+    if (method.path === OWN_PATH) return new OwnershipCall(call, connection).asResult();
+    return new PacedCall(call, connection, this.#port, method).asResult();
   };
 
   #connectionOf(call: Call): Connection {
     const session = (call as { readonly stream?: ServerHttp2Stream }).stream?.session;
     let connection = this.#connections.get(session ?? call);
     if (connection === undefined) {
-      connection = { session, authContext: retainedAuthContext(call), peer: call.getPeer(), isProbing: false };
+      const peer = peerText(call.getPeer());
+      connection = { session, authContext: retainedAuthContext(call), peer, isProbing: false };
       this.#connections.set(session ?? call, connection);
       session?.on('ping', noteInput).on('goaway', noteInput);
     }
     return connection;
-  }
-
-  #pace(call: Call, connection: Connection, { path, requestStream, responseStream }: Method): Pacing {
-    let queues = this.#calls;
-    const run = (queue: JobQueues, job: () => void): void =>
-      queue.run(connection, () => {
-        try {
-          job();
-        } catch (error) {
-          this.#reportFailure(error, path.slice(1));
-          call.sendStatus(INTERNAL_ERROR);
-        }
-      });
-    let isOver = false;
-    const receive = (deliver: () => void): void => {
-      noteInput();
-      if (!requestStream && isFull(queues, connection)) {
-        this.#counts.add(path.slice(1), 'RESOURCE_EXHAUSTED');
-        return call.sendStatus(statusResponse(BUSY));
-      }
-      run(queues.requests, () => {
-        if (!isOver) deliver();
-        else if (!requestStream) this.#counts.add(path.slice(1), 'CANCELLED');
-      });
-    };
-    const sendMessage: Call['sendMessage'] = (message: unknown, onSent) =>
-      run(responseStream ? this.#streamed : queues.responses, () => call.sendMessage(message, onSent));
-    const start: Call['start'] = (listener) =>
-      call.start({
-        onReceiveMetadata: (metadata) => {
-          // With this header, the check is a new client's request for the cluster's ID.
-          const isProbe = path === PROBE_PATH && metadata.get(CLUSTER_ID_KEY).length === 0;
-          if (isProbe || connection.isProbing) markProbing(connection.session?.socket, isProbe);
-          connection.isProbing = isProbe;
-          if (isProbe) queues = this.#probes;
-          listener.onReceiveMetadata(metadata);
-        },
-        // If a method has a single request, grpc-js calls its handler when the client has finished sending.
-        onReceiveMessage: (message: unknown) =>
-          requestStream ? receive(() => listener.onReceiveMessage(message)) : listener.onReceiveMessage(message),
-        onReceiveHalfClose: () => receive(() => listener.onReceiveHalfClose()),
-        onCancel: () => {
-          isOver = true;
-          noteInput();
-          listener.onCancel();
-        },
-      });
-    return { start, sendMessage };
   }
 }
 
@@ -168,17 +193,4 @@ function retainedAuthContext(call: Call): Connection['authContext'] {
 function isFull({ requests, responses }: Queues, connection: Connection): boolean {
   if (requests.size + responses.size < BACKLOG_MAX) return false;
   return requests.isWaiting(connection) || responses.isWaiting(connection);
-}
-
-/** The node responds only to an application that it has authorized and attached. */
-function exemptOnceAttached(call: Call, { session }: Connection): Pacing {
-  let isAttached = false;
-  return {
-    start: (listener) => call.start(listener),
-    sendMessage: (message: unknown, onSent) => {
-      if (!isAttached) exemptFromThrottle(session?.socket);
-      isAttached = true;
-      call.sendMessage(message, onSent);
-    },
-  };
 }

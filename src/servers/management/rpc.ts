@@ -30,7 +30,6 @@ import type { LocalCaller } from '../../api/local-calls.ts';
 import type { AttachApplication } from './handlers/own.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { whileAllowed } from './method-permissions.ts';
-import { peerText } from './peer-text.ts';
 import type { MapHistory } from './map-history.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { Protos } from '../../api/management/protos.ts';
@@ -296,7 +295,10 @@ export function reportIfUnexpected(context: HandlerContext, method: string, erro
   if (!isExpectedError(error)) context.reportFailure(error, method);
 }
 
-/** Identifies the caller of a unary or streaming method. `identity` is this node's TLS identity. */
+/**
+ * Identifies the caller of a unary or streaming method. `identity` is this node's TLS identity. `PacedCalls` has read
+ * the certificate and formatted the address once for the connection, but the certificate's owner can change.
+ */
 export function callerOf(
   call: Pick<ServerUnaryCall<unknown, unknown>, 'getPeer' | 'getAuthContext'>,
   metadata: Metadata,
@@ -307,15 +309,10 @@ export function callerOf(
   return identifyCaller({ address: call.getPeer(), certificate, sent }, identity);
 }
 
-/** Identifies a caller by its connection and its headers or metadata. `identity` is this node's TLS identity. */
+/** Identifies a caller by its connection and its headers or metadata. `peerText` must have formatted the address. */
 export function identifyCaller({ address, certificate, sent }: LocalCaller, identity: TlsIdentity | undefined): Caller {
-  const peer = {
-    address: peerText(address),
-    ...(certificate === undefined || identity === undefined
-      ? { identity: undefined }
-      : identifyPeer(certificate, identity)),
-  };
-  return callerFrom(peer, sent);
+  if (certificate === undefined || identity === undefined) return callerFrom({ address, identity: undefined }, sent);
+  return callerFrom({ address, ...identifyPeer(certificate, identity) }, sent);
 }
 
 /** Returns the error code in a response from clusterfunk's services, if there is one. */

@@ -33,6 +33,8 @@ export function encodeOnce(message: { readonly [PARTS]?: object[] }, encode: (me
 }
 
 interface Responses<Response> {
+  /** The latest view that has these sources. The node reuses a view for a moment, which saves comparing them. */
+  view: NodeView;
   readonly sources: readonly unknown[];
   readonly validUntil: number;
   readonly byRequest: Map<string, Response>;
@@ -52,19 +54,21 @@ export class SharedResponses<Response extends object> {
 
   get(handle: NodeHandle, request: unknown, build: (view: NodeView) => Response): Response {
     const view = handle.view();
-    const { byRequest } = this.#current(handle, this.#sourcesOf(view));
+    const { byRequest } = this.#current(handle, view);
     const key = JSON.stringify(request);
     const response = byRequest.get(key) ?? shared(build(view));
     if (byRequest.size < REQUESTS_MAX) byRequest.set(key, response);
     return response;
   }
 
-  #current(handle: NodeHandle, sources: readonly unknown[]): Responses<Response> {
+  #current(handle: NodeHandle, view: NodeView): Responses<Response> {
     const now = handle.now();
     const kept = this.#ofNode.get(handle);
-    const isUnchanged = kept?.sources.every((source, at) => source === sources[at]) === true;
-    if (isUnchanged && now < kept.validUntil) return kept;
-    const responses = { sources, validUntil: now + this.#validMs, byRequest: new Map() };
+    const isValid = kept !== undefined && now < kept.validUntil;
+    if (isValid && kept.view === view) return kept;
+    const sources = this.#sourcesOf(view);
+    if (isValid && kept.sources.every((source, at) => source === sources[at])) return Object.assign(kept, { view });
+    const responses = { view, sources, validUntil: now + this.#validMs, byRequest: new Map() };
     this.#ofNode.set(handle, responses);
     return responses;
   }
