@@ -1,11 +1,24 @@
 /** Tests where the programs keep their compile cache, and that they run without one. */
+// Command: npm run test:real
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
-import { chmodSync, chownSync, mkdirSync, readdirSync, realpathSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  realpathSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { privateCacheDirectory } from '../../cmd/compile-cache.ts';
+import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
+import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
 const NAME = 'funknode-compile-cache';
@@ -76,6 +89,10 @@ describe("the compile cache's directory", { skip }, () => {
   });
 });
 
+function startOf(program: string): string {
+  return join(ROOT, 'dist/cmd', program, 'start.js');
+}
+
 /** Runs Node.js with only these variables, and returns its standard error. */
 function run(env: NodeJS.ProcessEnv, ...args: string[]): string {
   const { status, stderr } = spawnSync(process.execPath, args, { env, cwd: ROOT, encoding: 'utf8' });
@@ -85,16 +102,7 @@ function run(env: NodeJS.ProcessEnv, ...args: string[]): string {
 
 for (const program of ['funknode', 'funkctl'])
   describe(program, { skip }, () => {
-    const command = [`dist/cmd/${program}/start.js`, '--version'];
-
-    it('uses the cache from its second run on, and ignores a damaged one', () => {
-      const HOME = newHome();
-      run({ HOME }, ...command);
-      const log = run({ HOME, NODE_DEBUG_NATIVE: 'COMPILE_CACHE' }, ...command);
-      assert.match(log, new RegExp(`${program}\\.cjs was accepted`));
-      for (const file of filesIn(HOME)) writeFileSync(file, 'damaged');
-      assert.equal(run({ HOME }, ...command), '');
-    });
+    const command = [startOf(program), '--version'];
 
     it("runs without a cache, and follows Node.js's variables", () => {
       const [HOME, NODE_COMPILE_CACHE] = [newHome(), newHome()];
@@ -107,7 +115,53 @@ for (const program of ['funknode', 'funkctl'])
     });
   });
 
+describe('a filled cache', { skip }, () => {
+  const largestIn = (path: string): number => Math.max(...filesIn(path).map((file) => statSync(file).size));
+
+  it('has the functions that have run, and is ignored if it is damaged', () => {
+    const [HOME, plain] = [newHome(), newHome()];
+    const [file, main] = [join(HOME, 'part.cjs'), join(HOME, 'main.mjs')];
+    writeFileSync(file, `exports.lazy = (list) => { ${'list.push(list.length);'.repeat(1_000)} };`);
+    const script = `import { createRequire } from 'node:module';
+      import { enableCompileCache } from '${new URL('../../cmd/compile-cache.js', import.meta.url).href}';
+      const [load, file] = [createRequire(import.meta.url), ${JSON.stringify(file)}];
+      const steps = enableCompileCache([file], load);
+      const part = load(file);
+      part.lazy([]);
+      for (const step of steps) step();
+      console.error(steps.length > 0 ? 'filled' : 'used', load(file) === part);`;
+    writeFileSync(main, script);
+    assert.equal(run({ HOME }, main), 'filled true\n');
+    assert.equal(run({ HOME }, main), 'used true\n');
+    run({ NODE_COMPILE_CACHE: plain }, '-e', `require(${JSON.stringify(file)})`);
+    assert.ok(largestIn(join(HOME, '.cache')) > 5 * largestIn(plain));
+    for (const entry of filesIn(join(HOME, '.cache'))) writeFileSync(entry, 'damaged');
+    assert.equal(run({ HOME }, main), 'used true\n');
+  });
+
+  it('is left by a node that is killed, and by funkctl, and both use it', async () => {
+    const HOME = newHome();
+    const endpoint = `127.0.0.1:${await freePort()}`;
+    const args = ['--bootstrap', '--interface', '127.0.0.1', '--management-endpoint', endpoint];
+    const node = spawn(process.execPath, [startOf('funknode'), ...args], { env: { HOME }, stdio: 'ignore' });
+    const exited = once(node, 'exit');
+    try {
+      const isMarker = (file: string): boolean => basename(file).startsWith(process.version);
+      await until('the cache is filled', () => filesIn(HOME).some(isMarker) || 'no marker', 60_000);
+      run({ HOME }, startOf('funkctl'), '--endpoint', endpoint, '--timeout', '60s', 'status');
+    } finally {
+      node.kill('SIGKILL');
+      await exited;
+    }
+    for (const program of ['funknode', 'funkctl']) {
+      const log = run({ HOME, NODE_DEBUG_NATIVE: 'COMPILE_CACHE' }, startOf(program), '--version');
+      assert.match(log, new RegExp(`${program}\\.cjs was accepted`));
+    }
+  });
+});
+
 it('the library does not enable the compile cache', () => {
-  const script = "require('funknode'); require('node:assert').equal(require('node:module').getCompileCacheDir(), undefined)";
+  const script =
+    "require('funknode'); require('node:assert').equal(require('node:module').getCompileCacheDir(), undefined)";
   run({ HOME: newHome() }, '-e', script);
 });

@@ -1,7 +1,13 @@
 /** Defines the permission that each management method requires, and checks it before the method is called. */
 import type { Metadata, ServerInterceptingCall, ServerInterceptor } from '@grpc/grpc-js';
 import { toAccessError } from '../../api/access/access-errors.ts';
-import { type AccessControl, decide, isAllowedNow, isPrivileged, needsChecks } from '../../api/access/access-control.ts';
+import {
+  type AccessControl,
+  decide,
+  isAllowedNow,
+  isPrivileged,
+  needsChecks,
+} from '../../api/access/access-control.ts';
 import { type Caller, type AccessRequirement, isPublic, type Refusal } from '../../model/security/access.ts';
 import { findPolicy, indexByMethod, type Permission } from '../../api/management/methods.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';

@@ -29,7 +29,12 @@ function deciding(state: { now: Decision }, events: string[]): AccessControl {
 
 describe('a management call', () => {
   /** `before` is the decision when the headers arrive, and `after` the one when the request does. */
-  async function eventsOf(method: string, before: Decision, after: Decision | Error, wait?: () => void) {
+  async function eventsOf(
+    method: string,
+    before: Decision,
+    after: Decision | Error,
+    wait?: (cancel: () => void) => void,
+  ) {
     const events: string[] = [];
     const state = { now: before };
     const access = deciding(state, events);
@@ -55,7 +60,7 @@ describe('a management call', () => {
     if (!events.includes('admitted')) return events;
     if (after instanceof Error) access.refusal = () => assert.fail(after);
     else state.now = after;
-    wait?.();
+    wait?.(() => network?.onCancel());
     network?.onReceiveHalfClose();
     await nextTurn();
     return events;
@@ -65,6 +70,24 @@ describe('a management call', () => {
     t.mock.method(performance, 'now', () => 1_000);
     assert.deepEqual(await eventsOf('Node/GetStatus', UNREADY, UNREADY), ['settled', 'admitted', 'ran']);
     assert.deepEqual(await eventsOf('Kv/Put', UNREADY, UNREADY), ['settled', 'audited funk.v1.Kv/Put', 'UNAVAILABLE']);
+  });
+
+  it('does not run if it is canceled while it is being checked', async (t) => {
+    let now = 1_000;
+    t.mock.method(performance, 'now', () => now);
+    const events = await eventsOf('Node/Owns', undefined, undefined, (cancel) => {
+      now += 250;
+      queueMicrotask(cancel);
+    });
+    assert.deepEqual(events, ['admitted']);
+  });
+
+  it('is audited if it is privileged, even though it is allowed at once', async () => {
+    assert.deepEqual(await eventsOf('Node/StepDown', undefined, undefined), [
+      'audited funk.v1.Node/StepDown',
+      'admitted',
+      'ran',
+    ]);
   });
 
   it('is checked again when its request arrives, through a leader if that took 250 ms', async (t) => {

@@ -75,9 +75,8 @@ export function locateKey(
   context: HandlerContext,
   { request }: UnaryCall<LocateKeyRequest__Output>,
 ): LocateKeyResponse {
-  const view = context.handle.view();
-  const map = view.shardMap;
-  if (map === undefined) throw new NotOperationalError(explainNoMap(view));
+  const { shardMap: map, leader } = context.handle.placement;
+  if (map === undefined) throw new NotOperationalError(explainNoMap(context.handle.view()));
   const shardCount = request.shardCount === 0 ? map.shardCount : request.shardCount;
   if (shardCount !== map.shardCount && shardCount !== map.nextShardCount)
     throw new InvalidRequestError(`shard_count is ${shardCount}, but the cluster has ${map.shardCount} shards`);
@@ -93,7 +92,7 @@ export function locateKey(
     mapVersion: map.version,
     shardHash: hashOf(map),
     keyType,
-    mayBeStale: view.leader === undefined,
+    mayBeStale: leader === undefined,
   };
 }
 
