@@ -3,11 +3,15 @@
  * default directory is in the shared temporary directory, so the programs choose a directory themselves.
  */
 import type { Stats } from 'node:fs';
+import { createRequire } from 'node:module';
 
 // `import` would evaluate every lazy export of these modules.
-const { existsSync, lstatSync, mkdirSync, realpathSync, writeFileSync } = process.getBuiltinModule('node:fs');
-const { dirname, isAbsolute, join } = process.getBuiltinModule('node:path');
-const modules = process.getBuiltinModule('node:module');
+const builtIn: NodeJS.Require = createRequire(import.meta.url);
+const { existsSync, lstatSync, mkdirSync, realpathSync, writeFileSync } = builtIn(
+  'node:fs',
+) as typeof import('node:fs');
+const { dirname, isAbsolute, join } = builtIn('node:path') as typeof import('node:path');
+const modules = builtIn('node:module') as typeof import('node:module');
 
 const DIRECTORY = 'funknode-compile-cache';
 const WRITABLE_BY_OTHERS = 0o022;
@@ -28,14 +32,15 @@ export function enableCompileCache(files: readonly string[], load: NodeJS.Requir
   const user = process.geteuid?.();
   // V8's coverage is less precise for cached code.
   const isUnwanted = NODE_COMPILE_CACHE || NODE_V8_COVERAGE || NODE_DISABLE_COMPILE_CACHE !== undefined;
-  const directory = isUnwanted || user === undefined ? undefined : privateCacheDirectory(process.env, user);
+  if (isUnwanted || user === undefined || 'Bun' in globalThis || 'Deno' in globalThis) return [];
+  const directory = privateCacheDirectory(process.env, user);
   if (directory === undefined) return [];
   // The marker only saves time. Node.js checks that an entry matches its source.
   const marker = join(directory, [process.version, ...files.map((file) => lstatSync(file).ctimeMs)].join('-'));
   const isFilled = existsSync(marker);
   if (!isFilled) for (const file of files) load(file);
-  modules.enableCompileCache(directory);
-  if (isFilled) return [];
+  const { status } = modules.enableCompileCache(directory);
+  if (isFilled || status !== modules.constants.compileCacheStatus.ENABLED) return [];
   const write = (): void => {
     modules.flushCompileCache();
     writeFileSync(marker, '');

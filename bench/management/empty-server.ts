@@ -1,13 +1,18 @@
 /** A grpc-js server whose one method responds with as many zero bytes as its request says. */
 import { promisify } from 'node:util';
 import { type handleUnaryCall, Server, ServerCredentials } from '@grpc/grpc-js';
-import type { TlsMaterial } from '../../src/io/tls/tls-identity.ts';
+
+interface Material {
+  readonly authorities: readonly string[];
+  readonly key: string;
+  readonly certificate: string;
+}
 
 const [address = '', path = '', tls] = process.argv.slice(2);
 const ZEROS: Buffer = Buffer.alloc(65_536);
 
 function securedCredentials(json: string): ServerCredentials {
-  const { authorities, key, certificate } = JSON.parse(json) as TlsMaterial;
+  const { authorities, key, certificate } = JSON.parse(json) as Material;
   const pair = { private_key: Buffer.from(key), cert_chain: Buffer.from(certificate) };
   return ServerCredentials.createSsl(Buffer.from(authorities.join('')), [pair], true);
 }
