@@ -37,7 +37,8 @@ describe('gossip between hosts', { skip: skipWithoutNamespaces() || skipWithout(
 
   it('detects a host that is unplugged when its lease ends', async () => {
     await using lan = new Lan(3);
-    const others = [await lan.serve(1), await lan.serve(2)];
+    // An adaptive timing would lengthen the lease on a busy machine.
+    const others = [await lan.serve(1, ['--lease', '2700ms']), await lan.serve(2)];
     await lan.serve(3);
     await lan.expect(1, 'check', /1 of 3 voters can fail/);
     lan.namespaces.unplug(3);

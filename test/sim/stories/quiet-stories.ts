@@ -177,9 +177,11 @@ export const QUIET_STORIES: readonly Scenario[] = [
       broadcastEvents(simulation, 5, simulation.now + 20_000);
       simulation.run(2_000);
       const failures = watch(simulation, ['memberFailed']);
-      // The pause is long enough for the node to be suspected, but not to be declared dead.
-      sleeps.process?.pause(3_500, 'stopped');
-      simulation.run(6_000);
+      // The node keeps its lease. The outage is long enough for it to be suspected, but not to be declared dead.
+      for (const { number } of simulation.machines) simulation.network.cut(sleeps.number, number, ['gossip']);
+      simulation.run(3_500);
+      simulation.network.heal();
+      simulation.run(2_500);
       if (failures.length > 0) throw new Violation(`G-14: ${failures.join(', ')} in a flood`);
       simulation.crash(dies, 'killed');
       const others = simulation.running().length;
