@@ -34,6 +34,12 @@ export function utf8(text: string): Uint8Array {
   return bytes;
 }
 
+/** Returns the length of `utf8(text)`, without allocating if the text is ASCII. */
+export function utf8Length(text: string): number {
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return textEncoder.encode(text).length;
+  return text.length;
+}
+
 /**
  * Returns a copy that has the same class as the input. Calling `slice` is not enough, because on a Buffer it returns a
  * view.

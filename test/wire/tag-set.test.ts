@@ -39,6 +39,21 @@ function tagsInGossip(tags: ReadonlyMap<string, string>): ReadonlyMap<string, st
   return decodeTags(gossipedTags(tags).meta) as ReadonlyMap<string, string>;
 }
 
+describe('any set of tags', () => {
+  it('is encoded in the order of its UTF-8 bytes, and measured exactly', () => {
+    const text = fc.string({ unit: fc.constantFrom('a', 'b', 'é', '\uff21', '\u{1f600}'), maxLength: 40 });
+    const property = fc.property(fc.array(fc.tuple(text, text), { maxLength: 30, size: 'max' }), (entries) => {
+      const tags = new Map([...many(2, 300), ...entries]);
+      const set = encodeTags(tags);
+      const sorted = [...tags.keys()].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+      assert.deepEqual([...(decodeTags(set)?.keys() ?? [])], sorted);
+      assert.equal(checkTags(tags, set.length), undefined);
+      assert.match(checkTags(tags, set.length - 1) ?? '', / 1 more than/);
+    });
+    void fc.assert(property, { seed: 1 });
+  });
+});
+
 describe('tags that fit in the gossip metadata', () => {
   it('are gossiped unchanged, without a digest', () => {
     const tags = new Map(OWN);

@@ -7,12 +7,12 @@
  * The request and the response are user messages on a stream, with type bytes that Serf does not use.
  */
 import { createHash } from 'node:crypto';
-import { compareBytes, equalBytes, utf8 } from '../../base/bytes.ts';
+import { equalBytes, utf8Length } from '../../base/bytes.ts';
 import { ESSENTIAL_TAGS, META_ORDER, TAG_AWAITS, TAG_HEALTH, TAG_HOST, TAG_SET } from '../../model/gossip/tags.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';
-import { decodeTags, encodeTags, META_SIZE_MAX } from './tags.ts';
+import { decodeTags, encodeTags, META_SIZE_MAX, sortedNames } from './tags.ts';
 
 /** The maximum size of any node's tag set. */
 export const TAG_SET_BYTES_MAX = 128_000;
@@ -21,6 +21,7 @@ const TYPE_REQUEST = 0xf1;
 const TYPE_RESPONSE = 0xf2;
 const DIGEST_FORMAT = '1';
 const HASH_BYTES = 16;
+const HASH_CHARACTERS = 22;
 const HASH = /^[A-Za-z0-9_-]{22}$/;
 const SIZE = /^[1-9][0-9]{0,8}$/;
 /**
@@ -54,7 +55,11 @@ export interface TagSetResponse {
 /** Computes the digest of an encoded set. */
 export function computeTagDigest(set: Uint8Array): TagDigest {
   const hash = createHash('sha256').update(set).digest().subarray(0, HASH_BYTES).toString('base64url');
-  return { text: `${DIGEST_FORMAT}:${set.length}:${hash}`, size: set.length };
+  return formatDigest(set.length, hash);
+}
+
+function formatDigest(size: number, hash: string): TagDigest {
+  return { text: `${DIGEST_FORMAT}:${size}:${hash}`, size };
 }
 
 /** Parses the value of the `fn.tags` tag. Returns undefined if its format is unknown. */
@@ -73,20 +78,28 @@ export interface GossipedTags {
 
 /** Builds the meta field for a set of tags. Call {@link checkTags} first. */
 export function gossipedTags(tags: ReadonlyMap<string, string>): GossipedTags {
-  const set = encodeTags(tags);
+  const names = sortedNames(tags);
+  const set = encodeTags(tags, names);
   if (set.length <= META_SIZE_MAX) return { meta: set, digest: undefined };
   const digest = computeTagDigest(set);
-  return { meta: encodeTags(selectMetaTags(tags, digest)), digest };
+  return { meta: encodeTags(selectMetaTags(tags, byPriority(names), digest)), digest };
 }
 
 /** Returns the reason why these tags cannot be published, or undefined if they can. */
 export function checkTags(tags: ReadonlyMap<string, string>, bytesMax: number): string | undefined {
   if (tags.has(TAG_SET)) return `tag ${TAG_SET} is set by the node itself`;
-  const set = encodeTags(tags);
-  if (set.length <= META_SIZE_MAX) return undefined;
-  if (set.length > bytesMax) return tooLarge(tags, set.length, bytesMax);
-  if (readTagSet(set) === undefined) return 'two tag names differ only in invalid Unicode characters';
-  const metaTags = selectMetaTags(tags, computeTagDigest(set));
+  // Every change is checked, so the set is only measured here, and not sorted, encoded or hashed.
+  let size = 1 + (tags.size > SHORT_MAP_ENTRIES_MAX ? MAP_HEADER_BYTES_MAX : 1);
+  let isWellFormed = true;
+  for (const [name, value] of tags) {
+    size += packedBytes(name) + packedBytes(value);
+    isWellFormed &&= name.isWellFormed();
+  }
+  if (size <= META_SIZE_MAX) return undefined;
+  if (size > bytesMax) return tooLarge(tags, size, bytesMax);
+  if (!isWellFormed && readTagSet(encodeTags(tags)) === undefined)
+    return 'two tag names differ only in invalid Unicode characters';
+  const metaTags = selectMetaTags(tags, ESSENTIAL_TAGS, formatDigest(size, '0'.repeat(HASH_CHARACTERS)));
   const missing = ESSENTIAL_TAGS.find((name) => tags.has(name) && !metaTags.has(name));
   if (missing === undefined) return undefined;
   return `the required tag ${missing} does not fit within the ${META_SIZE_MAX}-byte limit for gossip metadata`;
@@ -104,13 +117,19 @@ function tooLarge(tags: ReadonlyMap<string, string>, whole: number, bytesMax: nu
 }
 
 /**
- * Selects the tags for the meta field: the digest, followed by as many tags as fit, in the order given by `META_ORDER`.
- * A tag that does not fit is skipped.
+ * Selects the tags for the meta field: the digest, followed by as many tags as fit, in the order of `names`. A tag that
+ * does not fit is skipped.
  */
-function selectMetaTags(tags: ReadonlyMap<string, string>, digest: TagDigest): ReadonlyMap<string, string> {
+function selectMetaTags(
+  tags: ReadonlyMap<string, string>,
+  names: readonly string[],
+  digest: TagDigest,
+): ReadonlyMap<string, string> {
   const metaTags = new Map([[TAG_SET, digest.text]]);
   let left = META_SIZE_MAX - 1 - MAP_HEADER_BYTES_MAX - packedBytes(TAG_SET) - packedBytes(digest.text);
-  for (const [name, value] of [...tags].sort(([a], [b]) => compareTagPriority(a, b))) {
+  for (const name of names) {
+    const value = name.length < left ? tags.get(name) : undefined;
+    if (value === undefined) continue;
     const size = packedBytes(name) + packedBytes(value);
     if (size > left) continue;
     left -= size;
@@ -119,18 +138,23 @@ function selectMetaTags(tags: ReadonlyMap<string, string>, digest: TagDigest): R
   return metaTags;
 }
 
-function compareTagPriority(a: string, b: string): number {
-  return rankOf(a) - rankOf(b) || compareBytes(utf8(a), utf8(b));
+/** Returns the names in `META_ORDER`, whether or not they are set, followed by the other names in their given order. */
+function byPriority(names: readonly string[]): string[] {
+  const endpoints: string[] = [];
+  const others: string[] = [];
+  const diagnostics: string[] = [];
+  for (const name of names) {
+    if (RANKED.has(name)) continue;
+    // Diagnostics must not displace the application's tags.
+    if (name === TAG_HEALTH || name === TAG_HOST || name === TAG_AWAITS) diagnostics.push(name);
+    else (name.startsWith('ep.') ? endpoints : others).push(name);
+  }
+  return META_ORDER.concat(endpoints, others, diagnostics);
 }
 
-function rankOf(name: string): number {
-  const rank = META_ORDER.indexOf(name);
-  if (rank !== -1) return rank;
-  // Diagnostics must not displace the application's tags.
-  if (name === TAG_HEALTH || name === TAG_HOST || name === TAG_AWAITS) return META_ORDER.length + 2;
-  return META_ORDER.length + (name.startsWith('ep.') ? 0 : 1);
-}
+const RANKED: ReadonlySet<string> = new Set(META_ORDER);
 
+const SHORT_MAP_ENTRIES_MAX = 15;
 /** The header size of a map with more than 15 entries. */
 const MAP_HEADER_BYTES_MAX = 3;
 
@@ -139,7 +163,7 @@ const MAP_HEADER_BYTES_MAX = 3;
  * text, three bytes for up to 65,535, and five bytes otherwise.
  */
 function packedBytes(text: string): number {
-  const size = utf8(text).length;
+  const size = utf8Length(text);
   return size + (size <= 31 ? 1 : size <= 0xffff ? 3 : 5);
 }
 

@@ -11,6 +11,7 @@ import { MsgpackWriter } from '../msgpack/writer.ts';
 export const META_SIZE_MAX = 512;
 
 const TAGS_MAGIC = 0xff;
+const SURROGATE = /[\ud800-\udfff]/;
 const lossyText: InstanceType<typeof TextDecoder> = new TextDecoder('utf-8', {
   ignoreBOM: true,
 });
@@ -19,12 +20,22 @@ const lossyText: InstanceType<typeof TextDecoder> = new TextDecoder('utf-8', {
  * Encodes the tags with their names sorted bytewise, so that equal tags produce equal bytes. The result may be larger
  * than {@link META_SIZE_MAX}.
  */
-export function encodeTags(tags: ReadonlyMap<string, string>): Uint8Array {
-  const entries = [...tags].map(([name, value]) => ({ name: utf8(name), value }));
-  entries.sort((a, b) => compareBytes(a.name, b.name));
-  const out = new MsgpackWriter(META_SIZE_MAX).u8(TAGS_MAGIC).mapHeader(entries.length);
-  for (const { name, value } of entries) out.bytes(name).text(value);
+export function encodeTags(
+  tags: ReadonlyMap<string, string>,
+  names: readonly string[] = sortedNames(tags),
+): Uint8Array {
+  const out = new MsgpackWriter(META_SIZE_MAX).u8(TAGS_MAGIC).mapHeader(names.length);
+  for (const name of names) out.text(name).text(tags.get(name) as string);
   return out.finish();
+}
+
+/** Returns the names, sorted by their UTF-8 bytes. */
+export function sortedNames(tags: ReadonlyMap<string, string>): string[] {
+  const names = [...tags.keys()];
+  // Strings compare by UTF-16 code units, which is much faster, and gives the same order unless there are surrogates.
+  if (!SURROGATE.test(names.join(''))) return names.sort();
+  const entries = names.map((name) => ({ name, bytes: utf8(name) }));
+  return entries.sort((a, b) => compareBytes(a.bytes, b.bytes)).map(({ name }) => name);
 }
 
 /**

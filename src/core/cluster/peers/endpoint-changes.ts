@@ -18,7 +18,7 @@ export class EndpointChanges {
     const after = isPresent(member) ? member : undefined;
     if (after === undefined) this.#published.delete(member.name);
     else this.#published.set(member.name, after);
-    return differences(member.name, endpointsOf(before), endpointsOf(after));
+    return differences(member.name, changedEndpoints(before, after), changedEndpoints(after, before));
   }
 }
 
@@ -39,11 +39,15 @@ function differences(
   return changes;
 }
 
-function endpointsOf(member: Member | undefined): ReadonlyMap<string, Endpoint> {
+/** Returns the endpoints of `member` that may differ in `other`. Parsing all of them would be slow for large sets. */
+function changedEndpoints(member: Member | undefined, other: Member | undefined): ReadonlyMap<string, Endpoint> {
   const found = new Map<string, Endpoint>();
   if (member === undefined) return found;
+  const known = other?.address.host === member.address.host ? other.tags : undefined;
+  if (known === member.tags) return found;
   for (const [name, value] of member.tags) {
-    const endpoint = name.startsWith('ep.') ? parseEndpointTag(value, member.address.host) : undefined;
+    if (known?.get(name) === value || !name.startsWith('ep.')) continue;
+    const endpoint = parseEndpointTag(value, member.address.host);
     if (endpoint !== undefined) found.set(name, endpoint);
   }
   return found;
