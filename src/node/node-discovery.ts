@@ -27,6 +27,12 @@ const STRANDED_MS = 5_000;
 const SIBLING_MS = 6_000;
 /** The interval between queries for the advertised nodes that a new node has not joined. */
 const POLL_MS = 1_000;
+/**
+ * More new nodes than this are queried at the longer interval. They are usually starting together with this one, and
+ * all of them receive every response, which slows down the joins that would end the polling.
+ */
+const CROWD_SIZE = 4;
+const CROWD_POLL_MS = 5_000;
 /** One of these events follows every change of the node's cluster. */
 const CLUSTER_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set([
   'clusterFounded',
@@ -68,7 +74,10 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
   const onPoll = (): void => {
     isPollDue = false;
     const outsiders = listOutsiders(allowedPeers(discovery.peers(), options.config()), handle.view());
-    discovery.confirm(outsiders.filter(({ silentMs }) => silentMs >= POLL_MS));
+    const isCrowded = outsiders.length > CROWD_SIZE;
+    const intervalOf = ({ clusterId }: DiscoveredPeer): number =>
+      isCrowded && clusterId === undefined ? CROWD_POLL_MS : POLL_MS;
+    discovery.confirm(outsiders.filter((peer) => peer.silentMs >= intervalOf(peer)));
     report({ gossip: [], searched: false });
   };
   const discovery = new Discovery({

@@ -127,12 +127,18 @@ export class ServiceTable {
       if (record.type === 'SRV' || record.type === 'TXT') this.#takeInstance(record, untilOf(record), now);
       else if (record.type !== 'PTR') this.#takeAddress(record, untilOf(record), now);
     }
-    return this.#settle(now);
+    // Every node receives every other node's packets, so resolving all instances again would take cubic time.
+    const labels = new Set(records.map((record) => labelOf(record.type === 'PTR' ? record.data : record.name)));
+    const hosts = new Set(records.map(({ name }) => name.toLowerCase()));
+    return this.#settle(
+      now,
+      (label, { service }) => labels.has(label) || hosts.has(service?.target.toLowerCase() ?? ''),
+    );
   }
 
   /** Removes expired records. */
   expire(now: number): TableChanges {
-    return this.#settle(now);
+    return this.#settle(now, () => true);
   }
 
   /** Returns the time of the next expiry, or Infinity if there is none. */
@@ -225,15 +231,17 @@ export class ServiceTable {
     return fresh;
   }
 
-  /** Removes expired records, and returns the services that have changed. */
-  #settle(now: number): TableChanges {
+  /** Removes expired records, and returns the services that have changed because of that, or are affected by news. */
+  #settle(now: number, isAffected: (label: string, held: Instance) => boolean): TableChanges {
     const found: FoundService[] = [];
     const gone: FoundService[] = [];
+    const hasExpiry = this.nextExpiry() <= now;
     for (const [host, addresses] of this.#hosts) {
       for (const [address, { until }] of addresses) if (until <= now) addresses.delete(address);
       if (addresses.size === 0) this.#hosts.delete(host);
     }
     for (const [label, held] of this.#instances) {
+      if (!hasExpiry && !isAffected(label, held)) continue;
       if (held.service !== undefined && held.service.until <= now) held.service = undefined;
       const before = held.shown;
       const isKnown = held.pointerUntil > now;
