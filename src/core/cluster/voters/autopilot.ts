@@ -17,6 +17,7 @@ import type { Peer, Peers } from '../peers/peers.ts';
 import type { Features } from '../replica/features.ts';
 import type { NumberRecords } from '../replica/number-records.ts';
 import type { Replica } from '../replica/replica.ts';
+import type { ClusterTiming } from '../timing/cluster-timing.ts';
 import { type AutopilotInput, nextChange, type Presence, successor } from './autopilot-plan.ts';
 import type { ClusterSize } from './cluster-size.ts';
 import type { GracefulLeave } from './graceful-leave.ts';
@@ -74,6 +75,7 @@ type AutopilotContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'serf' | 
         ClusterSize,
         'declaredSize' | 'recordShrink' | 'refreshRecords' | 'updateRecords' | 'votersMin'
       >;
+      readonly timing: Pick<ClusterTiming, 'current'>;
     };
     readonly peers: Pick<
       Peers,
@@ -453,7 +455,7 @@ export class Autopilot {
     const { voters } = replica.configuration;
     const members = membersOf(replica.configuration);
     for (const member of this.#absentSince.keys()) if (!members.includes(member)) this.#absentSince.delete(member);
-    if (replica.raft !== undefined) this.#learners.observe(replica.raft, now);
+    if (replica.raft !== undefined) this.#learners.observe(replica.raft, ownMember.timing.current.leaseMs, now);
     this.#evenSince = voters.length % 2 === 0 ? (this.#evenSince ?? now) : undefined;
     const alive = new Set(peers.alive().map((peer) => peer.member));
     for (const member of alive) if (!this.#aliveSince.has(member)) this.#aliveSince.set(member, now);

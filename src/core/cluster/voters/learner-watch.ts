@@ -1,5 +1,6 @@
 /** Tracks on the leader which learners are stuck, so that they do not block other spare nodes (raft.md 9.4). */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { DEFAULT_TIMING } from '../../../model/cluster/timing-steps.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import type { Consensus } from '../replica/consensus.ts';
 
@@ -9,6 +10,11 @@ const CATCH_UP_MS = 10_000;
 const UNREACHABLE_MS = 3_000;
 /** For this long after an unreachable learner was removed, other spare nodes are tried first. */
 const REMEMBERED_MS = 60_000;
+/**
+ * Both timeouts grow with the lease, which reflects how long nodes pause, and with each learner that was recently
+ * removed, because on overloaded hosts its replacement is no faster. This factor matches the slowest adaptive timing.
+ */
+const SLOWDOWN_MAX = 4.5;
 
 /** Both times start at the time at which this leader first saw the learner. */
 interface Contact {
@@ -20,13 +26,14 @@ export class LearnerWatch {
   readonly #learners: Map<MemberId, Contact> = new Map();
   /** The times at which unreachable learners were removed. */
   readonly #removedAt: Map<MemberId, MonotonicMs> = new Map();
+  #slowdown = 1;
 
   clear(): void {
     this.#learners.clear();
     this.#removedAt.clear();
   }
 
-  observe(raft: Consensus, now: MonotonicMs): void {
+  observe(raft: Consensus, leaseMs: number, now: MonotonicMs): void {
     const { learners } = raft.configuration;
     for (const [member, at] of this.#removedAt) if (now - at >= REMEMBERED_MS) this.#removedAt.delete(member);
     for (const member of this.#learners.keys()) {
@@ -41,13 +48,16 @@ export class LearnerWatch {
       this.#learners.set(member, contact);
       this.#removedAt.delete(member);
     }
+    const leaseRatio = Math.max(1, leaseMs / DEFAULT_TIMING.leaseMs);
+    this.#slowdown = Math.min(SLOWDOWN_MAX, leaseRatio * (1 + this.#removedAt.size));
   }
 
   isOverdue(member: MemberId, now: MonotonicMs): boolean {
-    return now - (this.#learners.get(member)?.caughtUpAt ?? now) >= CATCH_UP_MS;
+    return now - (this.#learners.get(member)?.caughtUpAt ?? now) >= this.#slowdown * CATCH_UP_MS;
   }
 
   isUnreachable(member: MemberId, now: MonotonicMs): boolean {
-    return this.#removedAt.has(member) || now - (this.#learners.get(member)?.heardAt ?? now) >= UNREACHABLE_MS;
+    const silentMs = now - (this.#learners.get(member)?.heardAt ?? now);
+    return this.#removedAt.has(member) || silentMs >= this.#slowdown * UNREACHABLE_MS;
   }
 }
