@@ -105,9 +105,9 @@ export class LeaderRole {
     this.#current?.coordinator.onSettled(isSettled);
   }
 
-  onAwaited(nodes: readonly NodeId[]): void {
+  onAwaited(nodes: readonly NodeId[], now: number): void {
     this.#awaited = nodes;
-    this.#current?.coordinator.onAwaited(nodes);
+    this.#current?.coordinator.onAwaited(nodes, now);
   }
 
   onTraits(traits: ReadonlyMap<NodeId, NodeTraits>, bindsTasks: boolean): void {
@@ -143,7 +143,7 @@ export class LeaderRole {
     if (active !== undefined) grants.onActive(active.version, active.owners);
     const coordinator = new Coordinator({ ...deps, grants }, { term, electedAt });
     coordinator.onSettled(this.#isLogSettled);
-    coordinator.onAwaited(this.#awaited);
+    coordinator.onAwaited(this.#awaited, now);
     coordinator.onTraits(this.#traits, this.#bindsTasks);
     coordinator.onPaused(this.#isPaused);
     return { term, grants, coordinator };

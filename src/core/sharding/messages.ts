@@ -94,8 +94,8 @@ export type ShardingInput =
   | { readonly kind: 'load'; readonly node: NodeId; readonly report: LoadReport }
   /** The voters in the latest configuration. */
   | { readonly kind: 'votersChanged'; readonly nodes: readonly NodeId[] }
-  /** The live members that should hold a lease before the first map is created. */
-  | { readonly kind: 'awaitedForFirstMap'; readonly nodes: readonly NodeId[] }
+  /** The live members that may own shards. A map waits briefly for those that have no lease yet (O-22). */
+  | { readonly kind: 'awaited'; readonly nodes: readonly NodeId[] }
   /**
    * The weights, zones and task sets of all known nodes, from their tags. It is sent on every change while this node is
    * the leader. `bindsTasks` is true if the log may contain task tables.

@@ -434,8 +434,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#leader.current?.coordinator.balancer?.meter.onReport(input.node, input.report, now);
       case 'votersChanged':
         return this.#leader.onVoters(input.nodes);
-      case 'awaitedForFirstMap':
-        return this.#leader.onAwaited(input.nodes);
+      case 'awaited':
+        return this.#leader.onAwaited(input.nodes, now);
       case 'traits':
         return this.#leader.onTraits(input.nodes, input.bindsTasks === true);
       case 'released':

@@ -253,22 +253,33 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.appended().length, 0, 'this one is in the log');
   });
 
-  it('O-22: new nodes cause at most 5 maps in a burst and 5 maps per second', () => {
+  it('O-22: changes of a weight cause at most 5 maps in a burst and 5 maps per second', () => {
     const rig = new Rig({ config: { shardCount: 400 } });
     rig.propose([['a', 1]], new Array(400).fill(0)).commit();
     rig.lead();
     const start = rig.now;
-    const names = Array.from({ length: 40 }, (_, i) => `n${i}`);
-    let known = 0;
     while (rig.now < start + 2_000) {
-      known = Math.min(names.length, Math.ceil((rig.now - start + 1) / 50));
-      const releasedVersion = rig.machine.pendingVersion ?? index(0);
-      for (const name of names.slice(0, known)) rig.hear(name, { releasedVersion, boot: boot(1) });
+      const weight = 1 + Math.floor((rig.now - start) / 50) / 10;
+      rig.step({ kind: 'traits', nodes: new Map([[node('b'), { weight, zone: '' }]]) });
+      rig.hear('b', { releasedVersion: rig.machine.pendingVersion ?? index(0) });
       if (rig.machine.pendingVersion !== undefined) rig.step({ kind: 'released', version: rig.machine.pendingVersion });
       for (let i = 0; i < 2 && rig.unapplied !== undefined; i++) rig.applyAppended();
       rig.pass(10);
     }
     assert.ok(rig.machine.stats.proposals >= 12 && rig.machine.stats.proposals <= 15, `${rig.machine.stats.proposals}`);
+  });
+
+  it('O-22: a map waits for new members without a lease, but not for long, and never after a failure', () => {
+    const withMembers = (): Rig =>
+      leaderOfTwo()
+        .step({ kind: 'awaited', nodes: [...'abcdef'].map(node) })
+        .hear('c');
+    const rig = withMembers();
+    for (let ms = 0; ms < 900; ms += 100) rig.pass(100).hear('b').hear('c');
+    assert.equal(ownersOf(rig.unapplied), '');
+    assert.match(ownersOf(rig.pass(101).unapplied), /c/);
+    const stopped = withMembers().receive({ kind: 'release', node: node('b'), boot: boot(1) });
+    assert.match(ownersOf(stopped.unapplied), /c/);
   });
 
   it('O-22: plans are at least 20 ms apart, even after failures', () => {

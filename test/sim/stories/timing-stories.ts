@@ -382,18 +382,21 @@ export const TIMING_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'O-27: when many owners of a slowed cluster stall at once, no shard moves, but when they die, they are replaced after three leases',
+    name: 'O-27: many owners of a slowed cluster keep their shards if they miss a lease, but not if gossip confirms their deaths',
     options: { nonVoters: 4, isTimingAdaptive: true },
     play: (simulation) => {
       formAdaptive(simulation);
       assert.equal(setTiming(simulation, { ...SLOW, isAdaptive: true }), 'done');
       simulation.run(1_000);
       const maps = collect(simulation, 'shardMapProposed');
-      for (const [i, machine] of nonVoters(simulation).entries()) machine.process?.pause(8_000 + 2_000 * i, 'stopped');
-      simulation.run(20_000);
+      for (const { number } of nonVoters(simulation))
+        for (const other of simulation.machines) simulation.network.cut(number, other.number, ['peer']);
+      simulation.run(14_000);
+      simulation.network.heal();
+      simulation.run(6_000);
       assert.deepEqual(maps, []);
       for (const machine of nonVoters(simulation)) simulation.crash(machine, 'killed');
-      return mustReplace(simulation, nonVoters(simulation), 19_000);
+      return mustReplace(simulation, nonVoters(simulation), 12_000);
     },
   },
   {

@@ -58,6 +58,14 @@ const RETRY_MAX_MS = 15_000;
  */
 const REJOIN_MS = 1_000;
 
+/**
+ * No further address is tried while this many nodes have accepted a join and have yet to respond. Their member lists
+ * usually make the other joins unnecessary, and nodes that start together would otherwise all join each other.
+ */
+const ACCEPTED_JOINS_MAX = 2;
+/** After this time, a join no longer counts toward that limit, because its node may be paused. */
+const ACCEPTED_JOIN_MS = 2_000;
+
 /** The largest absolute value of a leader priority. */
 export const LEADER_PRIORITY_MAX = 100;
 /** The minimum interval between push/pulls that are triggered by a stale member table. */
@@ -75,6 +83,8 @@ export interface Peer {
   readonly raft: Endpoint;
   readonly liveness: Endpoint | undefined;
   readonly isAlive: boolean;
+  /** The time at which this node first saw the member. It does not change if the member fails and returns. */
+  readonly seenAt: MonotonicMs;
   /** Whether the peer should not be the leader, because its disk is nearly full or it has a health problem. */
   readonly isUnfit: boolean;
   /** The highest log feature that the peer supports. */
@@ -197,17 +207,23 @@ export class Peers {
 
   /**
    * Returns the nodes that a node outside the Raft group can follow: the voters in the given configuration (`known`),
-   * and all nodes that might be voters (`possible`).
+   * those and the nodes that advertise the cluster's log (`likely`), and all nodes that might be voters (`possible`).
    */
-  votersOf(clusterId: ClusterId | undefined, voters: readonly MemberId[]): { known: MemberId[]; possible: MemberId[] } {
+  votersOf(
+    clusterId: ClusterId | undefined,
+    voters: readonly MemberId[],
+  ): { known: MemberId[]; likely: MemberId[]; possible: MemberId[] } {
     // If a node has just joined, its cluster ID tag may not have reached this node yet.
     const isOurs = (peer: Peer): boolean => peer.clusterId === clusterId || peer.clusterId === undefined;
     const all = this.#table.voters.filter((peer) => isOurs(peer) && peer.node !== this.#self);
     const alive = all.filter((peer) => peer.isAlive);
     // The voters may be reachable even if gossip is partitioned, so fall back to all voters that have not left.
-    const likely = alive.length > 0 ? alive : all.filter(({ member }) => !this.hasLeft(member));
-    const members = likely.map((peer) => peer.member);
-    return { known: members.filter((member) => voters.includes(member)), possible: members };
+    const present = alive.length > 0 ? alive : all.filter(({ member }) => !this.hasLeft(member));
+    const possible = present.map((peer) => peer.member);
+    const likely = present
+      .filter((peer) => voters.includes(peer.member) || (peer.clusterId !== undefined && holdsLog(peer)))
+      .map((peer) => peer.member);
+    return { known: possible.filter((member) => voters.includes(member)), likely, possible };
   }
 
   /** Returns the member with the highest priority above `floor`. If there is a tie, the first one wins. */
@@ -240,7 +256,7 @@ export class Peers {
   traits(): ReadonlyMap<NodeId, NodeTraits> {
     this.#traits ??= new Map(
       this.all().map(({ node }) => {
-        const { tags, tagsComplete } = this.#serf.member(node) ?? {};
+        const { tags, tagsComplete, status } = this.#serf.member(node) ?? {};
         const published = Number(tags?.get(TAG_WEIGHT) ?? 1);
         const weight = published >= NODE_WEIGHT_MIN && published <= NODE_WEIGHT_MAX ? published : 1;
         const application = applicationState((name) => tags?.get(name));
@@ -248,7 +264,11 @@ export class Peers {
         const report = tags?.get(TAG_HEALTH);
         const isLoading = report !== undefined && parseHealthReport(report).loading > 0;
         const tasks = tagsComplete === true || tags?.has(TAG_TASKS) ? parseTaskSets(tags?.get(TAG_TASKS)) : undefined;
-        return [node, { weight, zone, application, isLoading, deployment: parseDeploymentTag(tags), tags, tasks }];
+        const deployment = parseDeploymentTag(tags);
+        return [
+          node,
+          { weight, zone, application, isLoading, hasFailed: status === 'failed', deployment, tags, tasks },
+        ];
       }),
     );
     return this.#traits;
@@ -413,12 +433,13 @@ export class Peers {
 
   /** Returns the next address to join through, if a join is due. */
   nextJoin(now: MonotonicMs): Endpoint | undefined {
+    const mayJoin = now >= this.#mayJoinAt();
     for (const [key, found] of this.#found) {
       if (this.#isMember(found.endpoint)) {
         this.#found.delete(key);
         continue;
       }
-      if (found.isTrying || now < found.nextAt) continue;
+      if (!mayJoin || found.isTrying || now < found.nextAt) continue;
       found.isTrying = true;
       found.nextAt = now;
       return found.endpoint;
@@ -492,8 +513,16 @@ export class Peers {
   nextDeadline(): MonotonicMs {
     let next = this.#hasFailed() ? this.#rejoinAt : Number.POSITIVE_INFINITY;
     if (this.#isTableStale) next = Math.min(next, this.#compareAt);
-    for (const found of this.#found.values()) if (!found.isTrying) next = Math.min(next, found.nextAt);
-    return next;
+    let joinAt = Number.POSITIVE_INFINITY;
+    for (const found of this.#found.values()) if (!found.isTrying) joinAt = Math.min(joinAt, found.nextAt);
+    return joinAt < next ? Math.min(next, Math.max(joinAt, this.#mayJoinAt())) : next;
+  }
+
+  #mayJoinAt(): MonotonicMs {
+    const starts: MonotonicMs[] = [];
+    for (const { isTrying, endpoint, nextAt } of this.#found.values())
+      if (isTrying && this.#serf.awaitsResponseFrom(endpoint)) starts.push(nextAt);
+    return (starts.sort((a, b) => b - a)[ACCEPTED_JOINS_MAX - 1] ?? Number.NEGATIVE_INFINITY) + ACCEPTED_JOIN_MS;
   }
 
   #nextCompare(now: MonotonicMs): Endpoint | undefined {
@@ -538,9 +567,10 @@ export class Peers {
     const dataId = member.tags.get(TAG_DATA_ID) ?? '';
     const kind = parseRoleTag(member.tags.get(TAG_ROLE));
     if (raft === undefined || !isDataId(dataId) || kind === undefined) return undefined;
+    const id = memberId(member.name, dataId);
     return {
       node: member.name,
-      member: memberId(member.name, dataId),
+      member: id,
       kind,
       clusterId: parseClusterIdTag(member.tags.get(TAG_CLUSTER_ID)),
       yieldsTo: parseClusterIdTag(member.tags.get(TAG_YIELDS)),
@@ -548,6 +578,7 @@ export class Peers {
       raft,
       liveness: parseEndpoint(member.tags.get(TAG_EP_LIVENESS) ?? ''),
       isAlive: isPresent(member) || member.name === this.#self,
+      seenAt: this.peer(id)?.seenAt ?? this.#serf.knownSince(member.name) ?? Number.NEGATIVE_INFINITY,
       isUnfit: member.tags.has(TAG_STORAGE) || member.tags.has(TAG_HEALTH_PROBLEM),
       reads: parseFeaturesTag(member.tags.get(TAG_FEATURES)),
       priority: parsePriorityTag(member.tags.get(TAG_PRIORITY)),

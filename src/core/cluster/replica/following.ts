@@ -27,6 +27,13 @@ const FOLLOWER_EXPIRY_MS = 1_000;
 const SEARCH_INTERVAL_MS = 30;
 /** The interval doubles after every two rounds of the possible voters, which may be busy with other newcomers. */
 const SEARCH_INTERVAL_MAX_MS = 240;
+/** A round has at most this many attempts, because only a few of many possible voters have a vote. */
+const SEARCH_ROUND_MAX = 5;
+/**
+ * Tags can be stale, so one in this many attempts goes to any possible voter. If all did, nodes that start together
+ * would each open a link to every other, and a few would miss the real voters for most of a minute.
+ */
+const ANY_NODE_EVERY = 8;
 /** The maximum number of followers per voter. It allows three voters to serve three thousand non-voters. */
 const FOLLOWERS_MAX = 2_048;
 const RECENT_ENTRIES_MAX = 2_000;
@@ -224,6 +231,8 @@ export class FollowServer {
 export interface FollowChoice {
   /** The voters in the latest configuration that this node knows, which may be stale. They are tried first. */
   readonly known: readonly MemberId[];
+  /** Those, and the nodes whose tags say that they have the log. They are tried next. */
+  readonly likely?: readonly MemberId[];
   /** All nodes that might be voters. */
   readonly possible: readonly MemberId[];
   /**
@@ -341,13 +350,13 @@ export class FollowClient {
 
   /** Returns the voter to poll, if a poll is due. Switches voters if the followed one is silent, cut off or gone. */
   poll(
-    { known, possible, respondedAt }: FollowChoice,
+    { known, likely = [], possible, respondedAt }: FollowChoice,
     now: MonotonicMs,
     toleratesSilence = false,
     isReceiving = false,
   ): MemberId | undefined {
     if (now < this.#nextPollAt) return undefined;
-    const rounds = Math.floor(this.#misses / (2 * Math.max(1, possible.length)));
+    const rounds = Math.floor(this.#misses / (2 * Math.max(1, Math.min(SEARCH_ROUND_MAX, possible.length))));
     const searchMs = backoffMs(rounds, SEARCH_INTERVAL_MS, SEARCH_INTERVAL_MAX_MS);
     this.#nextPollAt = now + (this.#isSearching() ? searchMs : this.pace.retryMs);
     this.#polledAt = now;
@@ -358,7 +367,8 @@ export class FollowClient {
       if (this.#gaveUpEarly) this.#extraMs = Math.min(EXTRA_MS_MAX, 2 * this.#extraMs + this.pace.retryMs);
       if (now - this.#chosenAt > 2 * EXTRA_MS_MAX) this.#extraMs = 0;
       this.#gaveUpEarly = false;
-      const wanted = this.#misses <= known.length && known.length > 0 ? known : possible;
+      const fallback = likely.length > 0 && (this.#misses + 1) % ANY_NODE_EVERY > 0 ? likely : possible;
+      const wanted = this.#misses <= known.length && known.length > 0 ? known : fallback;
       const others = wanted.filter((voter) => voter !== this.#followed);
       const pool = others.length > 0 ? others : wanted;
       this.#followed = pool[randomBelow(this.#random, pool.length)];

@@ -113,7 +113,7 @@ export class ShardingDriver {
   #predecessor: NodeId | undefined;
   /** When the connection to the previous leader broke, if no Raft message has come from it since (O-19). */
   #predecessorLostAt: MonotonicMs | undefined;
-  /** The space-separated IDs of the nodes that the first map is waiting for. */
+  /** The space-separated IDs of the live nodes that may own shards. */
   #awaited = '';
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
   #bindsTasks = false;
@@ -295,13 +295,15 @@ export class ShardingDriver {
     this.#refreshAdmission(now, effects);
     if (this.#election !== undefined) this.#refreshTraits(now, effects);
     this.#refreshReplica(now, effects);
+  }
+
+  #refreshAwaited(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { peers, ownMember } = this.#context;
-    if (this.#election === undefined || this.sharding.activeMap() !== undefined) return;
     const nodes = peers.shardCandidates(ownMember.replica.clusterId);
     const awaited = nodes.join(' ');
     if (awaited === this.#awaited) return;
     this.#awaited = awaited;
-    this.step({ kind: 'awaitedForFirstMap', nodes }, now, effects);
+    this.step({ kind: 'awaited', nodes }, now, effects);
   }
 
   #reportMap(effects: ClusterEffect[]): void {
@@ -344,6 +346,7 @@ export class ShardingDriver {
     if (traits === before) return;
     this.#traits = traits;
     this.#bindsTasks = bindsTasks;
+    this.#refreshAwaited(now, effects);
     const isSame =
       before?.size === traits.size && [...traits].every(([node, its]) => isSameTraits(before.get(node), its));
     if (!isSame) this.step({ kind: 'traits', nodes: traits, bindsTasks }, now, effects);
@@ -625,6 +628,7 @@ function isSameTraits(a: NodeTraits | undefined, b: NodeTraits): boolean {
     a.zone === b.zone &&
     a.application === b.application &&
     a.isLoading === b.isLoading &&
+    a.hasFailed === b.hasFailed &&
     a.tasks?.length === b.tasks?.length &&
     a.deployment?.name === b.deployment?.name &&
     a.deployment?.startedMs === b.deployment?.startedMs &&

@@ -16,6 +16,8 @@ const INCIDENTS_TO_SLOW_AGAIN = 2;
 const STABLE_MS = 120_000;
 /** That time doubles, up to this limit, whenever speeding up leads to new incidents. */
 const STABLE_MS_MAX = 16 * STABLE_MS;
+/** The stable time that is enough if the start of many nodes has caused the delays, because that load passes. */
+const STABLE_AFTER_START_MS = 15_000;
 /** The cluster is stable only while its delays stay below this fraction of what the faster step tolerates. */
 const HEADROOM = 0.8;
 /** An election timeout must cover this many round trips, because bulk data can briefly triple a round trip. */
@@ -39,6 +41,8 @@ export interface Observation {
   readonly timing: Timing;
   /** The cause of the last change, or undefined if there has been none. */
   readonly cause: TimingCause | undefined;
+  /** Whether many nodes had just started at the time of that change. */
+  readonly followsStart?: boolean;
   /** The length of the current series of incidents. */
   readonly incidents: number;
   /** The node that has suffered all of these incidents, if no other node has suffered any. */
@@ -75,6 +79,8 @@ export class Adaptation {
   #leaderLateAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The one node whose delays do not keep the cluster from speeding up. */
   #excused: NodeId | undefined;
+  /** The length of the series of incidents at the previous observation. */
+  #incidents = 0;
   #stableMs: number = STABLE_MS;
   #spedUpAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
@@ -118,8 +124,15 @@ export class Adaptation {
     }
     const faster = fasterStep(timing);
     if (faster === undefined) return undefined;
-    if (!wouldTolerate(faster, this.#withoutOneNode(faster, observed, now))) this.#stableSince = now;
-    return now - this.#stableSince >= this.#stableMs ? { step: faster, cause: 'recovery' } : undefined;
+    // After a relapse, the start was not the only cause.
+    const blamesStart = observed.followsStart === true && this.#stableMs === STABLE_MS;
+    // A series lasts for a minute after its last incident, which would multiply the short wait.
+    const isSeriesOver = blamesStart && observed.incidents <= this.#incidents;
+    this.#incidents = observed.incidents;
+    const recent = isSeriesOver ? { ...observed, incidents: 0, onlyAffectedNode: undefined } : observed;
+    if (!wouldTolerate(faster, this.#withoutOneNode(faster, recent, now))) this.#stableSince = now;
+    const stableMs = blamesStart ? STABLE_AFTER_START_MS : this.#stableMs;
+    return now - this.#stableSince >= stableMs ? { step: faster, cause: 'recovery' } : undefined;
   }
 
   #recordLate({ renewalMs, renewalNode: node, roundMs, timing }: Observation, now: MonotonicMs): void {

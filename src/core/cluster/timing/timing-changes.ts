@@ -44,6 +44,10 @@ const DISTANT_HAND_OVER_MS = 600_000;
 /** Long round trips are attributed to a link's backlog for this long after it has ended. */
 const BULK_DATA_MS = 2_000;
 
+/** A change of the timing is attributed to a start if this many nodes have appeared within `START_MS` before it. */
+const START_NODES = 8;
+const START_MS = 120_000;
+
 const NO_ELECTIONS =
   'this cluster stores its log in etcd, so it has no heartbeat interval or election timeout: ' +
   'only the lease can be changed';
@@ -62,7 +66,7 @@ interface TimingChangesContext extends Pick<BaseContext, 'config' | 'nextRequest
     readonly shardingDriver: Pick<ShardingDriver, 'sharding' | 'step'>;
     readonly timing: Pick<ClusterTiming, 'current' | 'isAdaptive' | 'record'>;
   };
-  readonly peers: Pick<Peers, 'peer' | 'unfit'>;
+  readonly peers: Pick<Peers, 'all' | 'peer' | 'unfit'>;
 }
 
 export class TimingChanges {
@@ -162,6 +166,7 @@ export class TimingChanges {
       // The incidents of a leader that no other voter can replace are the whole cluster's problem.
       onlyAffectedNode: isOwnProblem && !this.#isReplaceable() ? undefined : evidence.onlyAffectedNode,
       cause: record?.cause,
+      followsStart: record !== undefined && this.#followsStart(record, now),
       roundTripMs,
       roundMs: replica.hasVoters ? roundMs : 0,
     };
@@ -178,6 +183,16 @@ export class TimingChanges {
     if (reason !== undefined) warn(`this leader slows the cluster's timing down because ${reason}`, effects);
     const next = replica.hasVoters ? step : { ...current, leaseMs: step.leaseMs };
     this.#propose(this.#recordFor(next, { isAdaptive: true, cause }, now), undefined, now, effects);
+  }
+
+  /** Every voter sees nodes appear, so the result survives the leader changes that are common on busy cores. */
+  #followsStart({ cause, changedMs, timing }: TimingRecord, now: MonotonicMs): boolean {
+    if (cause === 'operator' || timing.leaseMs <= DEFAULT_TIMING.leaseMs) return false;
+    const changedAt = now - (this.#context.wallMs(now) - changedMs);
+    const started = this.#context.peers
+      .all()
+      .filter(({ seenAt }) => seenAt <= changedAt && changedAt - seenAt <= START_MS);
+    return started.length >= START_NODES;
   }
 
   /** Returns true while a handover is finding out whether another leader would have shorter round trips. */

@@ -6,7 +6,7 @@
  *
  *   from         when                                                   to
  *   idle         the owners, their tags or the settings change          planning, or one of the next two
- *   deferred     a rate limit or a grace period has passed              planning
+ *   deferred     a rate limit, a grace period or a batch of joins ends  planning
  *   awaitingLog  all log entries have been applied                      planning
  *   planning     the plan differs from the newest map                   appending (a proposal)
  *   planning     the plan equals the newest map                         idle
@@ -35,6 +35,7 @@ import { restartsAllShards } from '../resizing.ts';
 import type { OwnershipRules } from '../rules.ts';
 import type { SettingsProblem } from '../settings-change.ts';
 import { Formation } from './formation.ts';
+import { JoinBatch } from './join-batch.ts';
 import { findLosers } from './losers.ts';
 import { isDeparting, isSameMap, isSameOwners, MapPlanner, type NextMap } from './map-planner.ts';
 import { MapRateLimit } from './map-rate-limit.ts';
@@ -97,6 +98,7 @@ export class Coordinator {
   readonly #planner: MapPlanner;
   readonly #rateLimit: MapRateLimit;
   readonly #formation: Formation;
+  readonly #joins: JoinBatch;
   readonly #applications: ApplicationHealth = new ApplicationHealth();
 
   #phase: Phase = IDLE;
@@ -123,6 +125,7 @@ export class Coordinator {
     this.#planner = new MapPlanner({ config, maps, grants, reports: this.#reports, wallMs });
     this.#rateLimit = new MapRateLimit(config, leadership.electedAt);
     this.#formation = new Formation(config);
+    this.#joins = new JoinBatch(grants);
     this.#trackPendingMap(undefined);
   }
 
@@ -154,8 +157,9 @@ export class Coordinator {
     if (isSettled && this.#phase.kind === 'awaitingLog') this.#grants.noteChange();
   }
 
-  onAwaited(nodes: readonly NodeId[]): void {
+  onAwaited(nodes: readonly NodeId[], now: number): void {
     this.#formation.awaited = nodes;
+    this.#joins.onMembers(nodes, now);
     this.#grants.noteChange();
   }
 
@@ -164,11 +168,11 @@ export class Coordinator {
     this.#grants.noteChange();
   }
 
-  /** Updates the weights, zones and task sets from the nodes' tags. */
+  /** Updates the weights, zones and task sets from the nodes' tags, and the nodes that have failed. */
   onTraits(traits: ReadonlyMap<NodeId, NodeTraits>, bindsTasks: boolean): void {
     this.#planner.traits = traits;
     this.#planner.bindsTasks = bindsTasks;
-    this.#grants.noteChange();
+    this.#grants.onFailed(new Set(traits.keys().filter((node) => traits.get(node)?.hasFailed === true)));
   }
 
   /** Called when a shard command from this leader or an earlier one has been applied. */
@@ -354,7 +358,11 @@ export class Coordinator {
     }
     const { statuses } = candidates;
     const isUrgent = mustReplace || this.#isRestDue || statuses.some(isDeparting);
-    const notBefore = Math.max(this.#knowsOwnersFrom(candidates, now), this.#rateLimit.mayPlanFrom(isUrgent));
+    const notBefore = Math.max(
+      this.#knowsOwnersFrom(candidates, now),
+      this.#rateLimit.mayPlanFrom(isUrgent),
+      isUrgent ? now : this.#joinsEndAt(candidates, now),
+    );
     if (now < notBefore) this.#defer(notBefore);
     else if (!this.#isLogSettled) this.#phase = { kind: 'awaitingLog' };
     else {
@@ -384,6 +392,11 @@ export class Coordinator {
     const owners = [...active.owners, ...(pending?.owners ?? [])];
     if (this.#hasPlanned || this.#grants.hasHeardAll(owners, now)) return now;
     return this.#leadership.electedAt + this.#config.predecessorGraceMs;
+  }
+
+  #joinsEndAt({ eligible }: Candidates, now: number): number {
+    const { active, pending } = this.#maps;
+    return active === undefined ? now : this.#joins.observe(eligible, (pending ?? active).owners, now);
   }
 
   #defer(until: number): void {

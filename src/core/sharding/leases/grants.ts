@@ -200,6 +200,12 @@ export class Grants {
     this.#hasChanged = true;
   }
 
+  /** Called with the nodes that gossip has declared failed. */
+  onFailed(nodes: ReadonlySet<NodeId>): void {
+    this.#massSilence.failed = nodes;
+    this.#hasChanged = true;
+  }
+
   onVoters(voters: ReadonlySet<NodeId>): void {
     this.#voters = voters;
     this.#hasChanged = true;
@@ -562,7 +568,7 @@ export class Grants {
   /** Returns the time after which plans take the shards of a process that has stopped renewing (O-27, O-42). */
   #replacedAt(pair: OwnerPair, now: number): number {
     const { leaseMs, silentAfterMs } = this.#config;
-    const at = this.#goneAt(pair) + (this.#massSilence.affects(pair) ? MASS_SILENCE_LEASES * leaseMs : 0);
+    const at = this.#goneAt(pair) + (this.#massSilence.delays(pair) ? MASS_SILENCE_LEASES * leaseMs : 0);
     // A leader that was paused could not hear the others, which may have been paused with it, as on a sleeping laptop.
     const lapse = now >= this.#leaseUntil ? { from: this.#extendedAt, until: Number.POSITIVE_INFINITY } : this.#lapse;
     const heardAt = this.#holders.find(pair)?.heardAt ?? this.#election.electedAt;

@@ -1,9 +1,10 @@
 /**
  * Delays failover when many owners fall silent at once (ownership.md O-27). The usual cause is a stalled host or
- * network, and moving all of their shards away and back would add to the load. Owners that are really dead are replaced
- * after the delay.
+ * network, and moving all of their shards away and back would add to the load. An owner that gossip has declared failed
+ * gets no delay, and is replaced when its lease has expired.
  */
 import { DEFAULT_TIMING } from '../../../model/cluster/timing-steps.ts';
+import type { NodeId } from '../../../model/ids.ts';
 import type { ShardingConfig } from '../config.ts';
 import type { OwnerPair } from '../rules.ts';
 import { keyOf } from './holders.ts';
@@ -21,6 +22,8 @@ export function delaysFailover({ delaysMassFailover, leaseMs }: ShardingConfig, 
 }
 
 export class MassSilence {
+  /** The nodes that gossip has declared failed. */
+  failed: ReadonlySet<NodeId> = new Set();
   /** The owners that were part of a widespread silence, and have not renewed since. */
   #affected: ReadonlySet<string> = new Set();
 
@@ -30,6 +33,10 @@ export class MassSilence {
     if (!isWidespread && this.#affected.size === 0) return;
     // The last owners to return keep their delay, even though they are no longer many.
     this.#affected = new Set(silent.map(keyOf).filter((key) => isWidespread || this.#affected.has(key)));
+  }
+
+  delays(owner: OwnerPair): boolean {
+    return this.affects(owner) && !this.failed.has(owner.node);
   }
 
   affects(owner: OwnerPair): boolean {

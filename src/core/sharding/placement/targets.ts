@@ -22,6 +22,8 @@ export interface NodeTraits {
   readonly application?: 'down' | 'doubt' | 'starting' | undefined;
   /** Whether the node has shards that its application has been unable to load for a while. */
   readonly isLoading?: boolean;
+  /** Whether gossip has declared the node failed. This never shortens the wait for its lease (O-27). */
+  readonly hasFailed?: boolean;
   readonly deployment?: Deployment | undefined;
   /** The node's tags, for rules that select nodes by tag. */
   readonly tags?: ReadonlyMap<string, string> | undefined;

@@ -35,6 +35,7 @@ function peer(name: string, clusterId: ClusterId | undefined, dataId = '0'): Pee
     liveness: endpoint,
     isAlive: true,
     isUnfit: false,
+    seenAt: 0,
     priority: 0,
     votersMin: 0,
     reads: LAST_FEATURE,

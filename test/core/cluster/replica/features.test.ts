@@ -48,6 +48,7 @@ function peer(member: MemberId, fields: Partial<Peer> = {}): Peer {
     liveness: undefined,
     isAlive: true,
     isUnfit: false,
+    seenAt: 0,
     reads: NEW,
     priority: 0,
     votersMin: 0,

@@ -354,6 +354,15 @@ describe('following', () => {
     }
   });
 
+  it('O-16: mostly polls the nodes that advertise the log, but does not rely on their tags', () => {
+    const client = new FollowClient(new SeededRandom(5));
+    const spares = Array.from({ length: 28 }, (_, at) => `spare${at}@0123456789abcdef` as MemberId);
+    const choice = { known: [], likely: [A, B], possible: [A, B, ...spares], respondedAt: -1 };
+    const polled = Array.from({ length: 32 }, (_, at) => client.poll(choice, at * 1_000));
+    const others = polled.filter((voter) => voter !== A && voter !== B).length;
+    assert.ok(others >= 1 && others <= 4, `${others} polls of other nodes`);
+  });
+
   it('O-16: switches to another voter when the current one is silent', () => {
     const client = new FollowClient(new SeededRandom(5));
     const choice = (now: number): { known: MemberId[]; possible: MemberId[]; respondedAt: number } => {

@@ -61,7 +61,8 @@ function rig(): {
     onSnapshot: (...[index, image, now, effects]: Parameters<OwnMember['onSnapshot']>) =>
       shardingDriver.step({ kind: 'imageInstalled', index, image }, now, effects),
   };
-  const context = fakeContext({ config, random, ownMember, peers: { peer: () => undefined, traits: () => new Map() } });
+  const peers = { peer: () => undefined, traits: () => new Map(), shardCandidates: () => [] };
+  const context = fakeContext({ config, random, ownMember, peers });
   const replica = new Replica(context);
   replica.clusterId = CLUSTER;
   const shardingDriver = new ShardingDriver(context, sharding);

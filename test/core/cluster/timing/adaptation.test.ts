@@ -129,6 +129,17 @@ describe('adaptive timing', () => {
     assert.deepEqual(cluster.observe(300), ['240: 2700 recovery']);
   });
 
+  it('speeds up every 15 seconds if the start of many nodes has slowed it down, unless that has failed before', () => {
+    const cluster = new AdaptiveCluster();
+    cluster.observe(2, { incidents: 3 });
+    const afterStart = { followsStart: true };
+    assert.deepEqual(cluster.observe(30, { ...afterStart, roundMs: 2_000 }), []);
+    assert.deepEqual(cluster.observe(20, { ...afterStart, incidents: 1 }), ['16: 6000 recovery']);
+    assert.deepEqual(cluster.observe(20, afterStart), ['11: 2700 recovery']);
+    cluster.observe(1, { incidents: 3 });
+    assert.deepEqual(cluster.observe(300, afterStart), ['240: 2700 recovery']);
+  });
+
   it('does not speed up while the faster step would not tolerate the delays', () => {
     for (const delays of [{ roundMs: 900 }, { renewalMs: 2_000 }, { incidents: 1 }])
       assert.deepEqual(new AdaptiveCluster(TIMING_STEPS[1]).observe(600, delays), []);

@@ -99,6 +99,30 @@ describe('changing the lease', () => {
   });
 });
 
+describe('many silent owners in a slowed cluster', () => {
+  it('O-27: are replaced after one lease wait if gossip has declared them failed, and never sooner', () => {
+    const names = ['a', 'b', 'c', 'd'];
+    const rig = new Rig().step(timing(recordOf(6_000)));
+    rig.propose(
+      names.map((name) => [name, 1]),
+      [0, 0, 0, 1, 2, 3],
+    );
+    rig.commit().lead().hear('b').hear('c').hear('d');
+    const fail = (failed: string): Rig => {
+      const traits = names.map(
+        (name) => [node(name), { weight: 1, zone: '', hasFailed: failed.includes(name) }] as const,
+      );
+      return rig.step({ kind: 'traits', nodes: new Map(traits) });
+    };
+    assert.deepEqual(fail('b').pass(6_244).gone(), []);
+    assert.deepEqual(rig.pass(2).gone(), ['b1']);
+    rig.applyAppended();
+    rig.applyAppended();
+    assert.deepEqual(rig.pass(3_000).gone(), ['b1']);
+    assert.deepEqual(fail('bc').gone(), ['b1', 'c1']);
+  });
+});
+
 describe('the wait for an acknowledgement', () => {
   /** Returns how long the leader keeps waiting for `b`, which renews its lease but never acknowledges. */
   function measureWait(rig: Rig): number {

@@ -119,7 +119,7 @@ describe('sharding: shards', () => {
 describe('sharding: conditions for planning', () => {
   it('the first map waits for all expected nodes, and no longer', () => {
     const rig = new Rig({ config: { formationQuietMs: 5_000, formationMaxMs: 9_000 } });
-    rig.step({ kind: 'awaitedForFirstMap', nodes: [node('a'), node('b'), node('c')] }).lead();
+    rig.step({ kind: 'awaited', nodes: [node('a'), node('b'), node('c')] }).lead();
     rig.hear('b').pass(50);
     assert.deepEqual(rig.appended(), []);
     rig.hear('c').pass(50);
