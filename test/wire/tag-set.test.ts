@@ -40,7 +40,7 @@ function tagsInGossip(tags: ReadonlyMap<string, string>): ReadonlyMap<string, st
 }
 
 describe('any set of tags', () => {
-  it('is encoded in the order of its UTF-8 bytes, and measured exactly', () => {
+  it('is encoded in the order of its UTF-8 bytes, and measured exactly', async () => {
     const text = fc.string({ unit: fc.constantFrom('a', 'b', 'é', '\uff21', '\u{1f600}'), maxLength: 40 });
     const property = fc.property(fc.array(fc.tuple(text, text), { maxLength: 30, size: 'max' }), (entries) => {
       const tags = new Map([...many(2, 300), ...entries]);
@@ -50,7 +50,7 @@ describe('any set of tags', () => {
       assert.equal(checkTags(tags, set.length), undefined);
       assert.match(checkTags(tags, set.length - 1) ?? '', / 1 more than/);
     });
-    void fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 });
 
