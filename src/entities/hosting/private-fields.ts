@@ -3,7 +3,7 @@
 /** A declaration that is neither static nor a function, as opposed to a method or a use through `this`. */
 const DECLARATION =
   /(?<=[;{}]\s*|\n\s*)#[\w$]+(?=\s*[=;}\n])(?!\s*=\s*(?:async\s*)?(?:function\b|(?:\([^()]*\)|[\w$]+)\s*=>))/;
-const STRINGS_AND_COMMENTS = /\/\/.*|\/\*[^]*?\*\/|(["'`])(?:\\[^]|(?!\1)[^\\])*\1/g;
+const STRINGS_AND_COMMENTS = /\/\/.*|\/\*[\s\S]*?\*\/|(["'`])(?:\\[\s\S]|(?!\1)[^\\])*\1/g;
 const FOUND: WeakMap<object, string | undefined> = new WeakMap();
 
 /** Searches the class and its ancestors, except for the last one, which is `Entity`. */
