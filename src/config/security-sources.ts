@@ -56,6 +56,7 @@ export function unreadSecurityVariables(
     if (value === undefined || passed.has(value) || isServiceLink(variable, value)) return [];
     const key = KEYS_BY_VARIABLE.get(variable);
     const words = wordsAfterPrefix(variable);
+    if (words.length === 0) return misnamedSecretProblem({ [variable]: value }) ?? [];
     if (!hasSecurityWord(words)) return [];
     if (key !== undefined && (!isSecuritySetting(key) || key in options || parseSwitch(value) === false)) return [];
     const advice = `set FUNKNODE_SECRET instead, pass ${key ? `{ ${key} }` : 'its value'} to new FunkNode(), or unset it`;
