@@ -13,7 +13,6 @@ import { itInSoak } from '../support/soak-only.ts';
 
 const DEPENDENCIES = [
   '@grpc/grpc-js',
-  '@grpc/proto-loader',
   'commander',
   'multicast-dns',
   'pino',
