@@ -5,6 +5,7 @@ import { resolve } from 'node:path';
 import { isPlaceholder } from '../../src/base/placeholders.ts';
 import { unlessSecret } from '../../src/base/secret-text.ts';
 import { hasSecurityWord } from '../../src/config/security-sources.ts';
+import { misnamedSecretProblem } from '../../src/io/cluster-secret.ts';
 import { isServiceLink, wordsAfterPrefix } from '../../src/io/variable-names.ts';
 import { ConfigError, type NodeConfig, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { thisHost } from '../../src/config/host-interface.ts';
@@ -188,6 +189,7 @@ function fromEnvironment(
 ): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
   const prefixes = environmentPrefix === undefined ? [PREFIX] : [PREFIX, `${environmentPrefix}_`];
+  const hasSecret = (environment[`${PREFIX}SECRET`] ?? environment[`${PREFIX}SECRET_FILE`]) !== undefined;
   const names = new Map([...SPELLINGS.values()].map((spelling) => [environmentName(spelling.name), spelling]));
   for (const [variable, value] of Object.entries(environment)) {
     if (value === undefined || isServiceLink(variable, value)) continue;
@@ -197,6 +199,7 @@ function fromEnvironment(
       const meant = environmentName(words.join('-'));
       if (names.has(meant) || hasSecurityWord(words) || words[0] === 'config')
         problems.push(`${variable}: unknown setting; the variables start with ${PREFIX}`);
+      else if (!hasSecret) problems.push(...[misnamedSecretProblem({ [variable]: value }) ?? []].flat());
       continue;
     }
     const name = variable.slice(prefix.length);
