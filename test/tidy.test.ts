@@ -82,6 +82,7 @@ const PUBLIC = [
   'src/io/tls/secure-options.ts',
   'src/io/unset-fields.ts',
   'src/io/variable-names.ts',
+  'src/io/cluster-secret.ts',
   'src/io/storage/backup-store.ts',
   'src/io/storage/durable-files.ts',
   'src/io/offline/offline-recovery.ts',
