@@ -4,6 +4,7 @@
  *
  * Usage: `node dist/bench/gossip.js --hosts 10 --security secured --via grpc`
  */
+import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Hosts } from './gossip/hosts.ts';
 import { GOSSIP_PORTS, type Interface, Members } from './gossip/members.ts';
@@ -90,7 +91,6 @@ async function measureChanges(hosts: Hosts, sides: readonly Members[]): Promise<
   }
 }
 
-/** The victims take turns, so the leader is among them. */
 async function measureFailures(hosts: Hosts, sides: readonly Members[], at: number): Promise<void> {
   const recover = async (restart: (members: Members) => unknown): Promise<void> => {
     for (const members of sides) await restart(members);
@@ -141,7 +141,9 @@ await inOwnNetwork(async () => {
   await sleep(2 * SETTLE_MS);
   if (flags.changes > 0) await measureChanges(hosts, sides);
   for (const members of sides) members.countFalseFailures();
-  for (let trial = 0; trial < flags.failures; trial++) await measureFailures(hosts, sides, 1 + (trial % flags.hosts));
+  // The first victim is usually the leader. Taking the others in order would follow the leadership from host to host.
+  for (let trial = 0; trial < flags.failures; trial++)
+    await measureFailures(hosts, sides, trial === 0 ? 1 : 1 + randomInt(flags.hosts));
   printRows(sides);
   await Promise.all(sides.flatMap((members) => hosts.numbers.map((at) => members.stop(at, 'SIGKILL'))));
 });

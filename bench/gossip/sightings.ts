@@ -43,7 +43,7 @@ const LOGGED_STATUSES: Readonly<Record<string, string>> = {
 
 /** Converts a line of a Serf agent's log, which does not have the tag's value. */
 export function sightingOfLog(line: string, tagValue: string): Sighting | undefined {
-  const [, kind = '', name = ''] = /EventMember(\w+): (\S+)/.exec(line) ?? [];
+  const [, kind = '', name = ''] = /EventMember(\w+)(?: \(forced\))?: (\S+)/.exec(line) ?? [];
   const status = LOGGED_STATUSES[kind];
   return status === undefined ? undefined : sightingOfMember(status, name, tagValue);
 }

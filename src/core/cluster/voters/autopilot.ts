@@ -37,7 +37,10 @@ const REQUEST_MS = 10_000;
 const REQUESTS_MAX = 256;
 /** The maximum lag in log entries. A voter that is further behind could not immediately help form a quorum. */
 const LAG_MAX = 1_000;
-/** How long a stopping leader waits for stop requests from other nodes, each of which retries every 250 ms. */
+/**
+ * How long after its election a leader may still lack the stop requests that other nodes sent to its predecessor. Each
+ * is retried every 250 ms.
+ */
 const COLLECT_STOPS_MS = 350;
 
 type PendingRequest =
@@ -99,7 +102,8 @@ export class Autopilot {
   readonly #confirming: Map<RequestId, { readonly outcome: ClusterOutcome; readonly done: Done }> = new Map();
   #lastChangeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #evenSince: MonotonicMs | undefined;
-  #stoppingSince: MonotonicMs | undefined;
+  #electedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #handOverAt: MonotonicMs | undefined;
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #periodEndsAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** Set if the leader was not ready yet, so that `tick` evaluates again as soon as it becomes ready. */
@@ -137,7 +141,8 @@ export class Autopilot {
     this.#learners.clear();
     this.#changing = undefined;
     this.#evenSince = undefined;
-    this.#stoppingSince = undefined;
+    this.#electedAt = now;
+    this.#handOverAt = undefined;
     this.#stops.dropResponses();
     this.#nextAt = isLeader ? now : Number.POSITIVE_INFINITY;
     if (!isLeader) this.#refuseAll('OUTCOME_UNKNOWN', 'leadership was lost before the request completed', now, effects);
@@ -223,13 +228,13 @@ export class Autopilot {
 
   /**
    * Transfers leadership to another voter because this node is stopping. It is called repeatedly until the node is no
-   * longer the leader. It first waits to learn which other nodes are also stopping, so that leadership does not pass
-   * from one stopping node to the next. `formerLeader` has failed to replace this node, so other voters come first.
+   * longer the leader. A new leader first waits to learn which other nodes are also stopping, so that leadership does not
+   * pass from one stopping node to the next. `formerLeader` has failed to replace this node, so other voters come first.
    */
   handOverToStop(now: MonotonicMs, effects: ClusterEffect[], formerLeader?: MemberId): void {
-    this.#stoppingSince ??= now;
+    this.#handOverAt ??= Math.max(now, this.#electedAt + COLLECT_STOPS_MS);
     this.#nextAt = now;
-    if (now < this.#stoppingSince + COLLECT_STOPS_MS) return;
+    if (now < this.#handOverAt) return;
     const { peers, ownMember } = this.#context;
     const { replica, self } = ownMember;
     const requestId = this.#context.nextRequestId();
@@ -255,7 +260,7 @@ export class Autopilot {
 
   /** The time at which {@link handOverToStop} starts the transfer, or undefined if it has not been called yet. */
   get handOverAt(): MonotonicMs | undefined {
-    return this.#stoppingSince === undefined ? undefined : this.#stoppingSince + COLLECT_STOPS_MS;
+    return this.#handOverAt;
   }
 
   /** Returns true if no other node could become the leader. */
@@ -473,14 +478,14 @@ export class Autopilot {
     const { clusterId } = replica;
     // Once a stopping leader knows which other nodes are stopping, it may transfer leadership to a node that has just
     // restarted.
-    const hasCollectedStops = this.#stoppingSince !== undefined && now >= this.#stoppingSince + COLLECT_STOPS_MS;
+    const hasCollectedStops = this.#handOverAt !== undefined && now >= this.#handOverAt;
     const { voters } = replica.configuration;
     const stopping = this.#stops
       .members()
       .filter((member) => !hasCollectedStops || this.#stops.isWaiting(member) || voters.includes(member));
     const excluded = new Set(membersOf(replica.configuration).filter((member) => replica.state.isExcluded(member)));
     const retiring = new Set([...stopping, ...excluded]);
-    if (this.#stoppingSince !== undefined) retiring.add(self);
+    if (this.#handOverAt !== undefined) retiring.add(self);
     const isNewCluster = this.#context.wallMs(now) - (replica.state.creation?.createdMs ?? 0) < NEW_CLUSTER_MS;
     const initialNodes = isNewCluster ? this.#context.clusterCreation.initialNodes : [];
     const candidates = peers
