@@ -7,13 +7,14 @@ import { createRequire } from 'node:module';
 
 // `import` would evaluate every lazy export of these modules.
 const builtIn: NodeJS.Require = createRequire(import.meta.url);
-const { existsSync, lstatSync, mkdirSync, realpathSync, writeFileSync } = builtIn(
+const { existsSync, lstatSync, mkdirSync, readdirSync, realpathSync, rmSync, writeFileSync } = builtIn(
   'node:fs',
 ) as typeof import('node:fs');
 const { dirname, isAbsolute, join } = builtIn('node:path') as typeof import('node:path');
 const modules = builtIn('node:module') as typeof import('node:module');
 
 const DIRECTORY = 'funknode-compile-cache';
+const ENTRY_AGE_MAX_MS = 30 * 24 * 3_600_000;
 const WRITABLE_BY_OTHERS = 0o022;
 /** In a directory with this bit, such as `/tmp`, only an entry's owner can rename or delete it. */
 const STICKY = 0o1000;
@@ -44,6 +45,7 @@ export function enableCompileCache(files: readonly string[], load: NodeJS.Requir
   const write = (): void => {
     modules.flushCompileCache();
     writeFileSync(marker, '');
+    removeOldEntries(directory);
   };
   return [...files.map((file) => () => loadAgain(file, load)), write].map((step) => () => {
     try {
@@ -53,6 +55,14 @@ export function enableCompileCache(files: readonly string[], load: NodeJS.Requir
       // The disk is full, or the package has been removed. The next start tries again.
     }
   });
+}
+
+/** Each installation path and Node.js version leaves its own entries. One that is still in use is written again. */
+function removeOldEntries(directory: string): void {
+  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+    const stats = lstatSync(join(directory, name));
+    if (stats.isFile() && Date.now() - stats.mtimeMs > ENTRY_AGE_MAX_MS) rmSync(join(directory, name));
+  }
 }
 
 /** Loading a file of `dist/bundle` runs none of its modules. The second copy is discarded. */

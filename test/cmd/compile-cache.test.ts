@@ -11,6 +11,7 @@ import {
   realpathSync,
   statSync,
   symlinkSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -118,7 +119,7 @@ for (const program of ['funknode', 'funkctl'])
 describe('a filled cache', { skip }, () => {
   const largestIn = (path: string): number => Math.max(...filesIn(path).map((file) => statSync(file).size));
 
-  it('has the functions that have run, and is ignored if it is damaged', () => {
+  it('has the functions that have run, loses its old entries, and is ignored if it is damaged', () => {
     const [HOME, plain] = [newHome(), newHome()];
     const [file, main] = [join(HOME, 'part.cjs'), join(HOME, 'main.mjs')];
     writeFileSync(file, `exports.lazy = (list) => { ${'list.push(list.length);'.repeat(1_000)} };`);
@@ -131,7 +132,14 @@ describe('a filled cache', { skip }, () => {
       for (const step of steps) step();
       console.error(steps.length > 0 ? 'filled' : 'used', load(file) === part);`;
     writeFileSync(main, script);
+    const release = directory(privateCacheDirectory({ HOME }, USER) ?? assert.fail(), 'another-release', 0o700);
+    for (const days of [29, 31]) {
+      const writtenAt = new Date(Date.now() - days * 24 * 3_600_000);
+      writeFileSync(join(release, `${days}`), '');
+      utimesSync(join(release, `${days}`), writtenAt, writtenAt);
+    }
     assert.equal(run({ HOME }, main), 'filled true\n');
+    assert.deepEqual(readdirSync(release), ['29']);
     assert.equal(run({ HOME }, main), 'used true\n');
     run({ NODE_COMPILE_CACHE: plain }, '-e', `require(${JSON.stringify(file)})`);
     assert.ok(largestIn(join(HOME, '.cache')) > 5 * largestIn(plain));
