@@ -45,9 +45,9 @@ export function enableCompileCache(files: readonly string[], load: NodeJS.Requir
   const write = (): void => {
     modules.flushCompileCache();
     writeFileSync(marker, '');
-    removeOldEntries(directory);
   };
-  return [...files.map((file) => () => loadAgain(file, load)), write].map((step) => () => {
+  const steps = [() => removeOldEntries(directory), ...files.map((file) => () => loadAgain(file, load)), write];
+  return steps.map((step) => () => {
     try {
       // Another process may have been faster.
       if (!existsSync(marker)) step();

@@ -42,12 +42,12 @@ function startOthers(world: LargeCluster, gapMs: number): { maps: number; moves:
 const leaseOf = (world: LargeCluster): number | undefined => world.nodes[0]?.cluster.view(world.now).timing?.leaseMs;
 
 describe('thirty nodes that start together', () => {
-  for (const gapMs of [0, 30, 150])
+  for (const gapMs of [0, 30, 150, 700])
     it(`O-22: share a few maps, if they are ${gapMs} ms apart`, (t) => {
       const { maps, moves } = startOthers(form(), gapMs);
       const mean = moves.reduce((sum, count) => sum + count) / SHARDS;
       t.diagnostic(`${maps} maps, ${mean.toFixed(2)} moves per shard, at most ${Math.max(...moves)}`);
-      assert.ok(maps <= 5 && mean <= 2, `${maps} maps, and ${mean} moves per shard`);
+      assert.ok(maps <= (gapMs < 500 ? 5 : 10) && mean <= 2, `${maps} maps, and ${mean} moves per shard`);
       if (gapMs === 0) assert.ok(Math.max(...moves) <= 2);
     });
 

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { nodeIdOf } from '../../src/model/ids.ts';
+import { IS_SOAK } from '../budget.ts';
 import { LargeCluster, type LargeNode } from './world/large-cluster.ts';
 
 const LEASE_MS = 2_700;
@@ -70,6 +71,14 @@ for (const count of [3, 15])
       world.run(4_000);
       assert.deepEqual(failedAccordingTo(leader, world), []);
     });
+  });
+
+if (IS_SOAK)
+  it('the time does not grow with 100 nodes', (t) => {
+    const world = start(100);
+    const tookMs = switchOff(world, [follower(world)]);
+    t.diagnostic(`${tookMs} ms`);
+    assert.ok(tookMs <= LEASE_MS + STEP_MS, `${tookMs} ms`);
   });
 
 it('a third of the nodes fail together when their leases end', () => {

@@ -6,7 +6,8 @@ import { playScenario } from './stories/scenarios.ts';
 import { STOP_STORIES } from './stories/stop-stories.ts';
 
 const SEEDS = budget({ quick: 1, full: 4, long: 100 });
-const IN_GATE = /restarts from any two|after 3 stop at once|shrinks to 3 and no further|vote of a stopping voter/;
+const IN_GATE =
+  /causes one election|restarts from any two|after 3 stop at once|shrinks to 3 and no further|vote of a stopping voter/;
 const STORIES = STOP_STORIES.filter(({ name }) => IS_SOAK || IN_GATE.test(name));
 
 describe('I-35: graceful stops', () => {

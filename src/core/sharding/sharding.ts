@@ -228,6 +228,11 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return !this.isOwner && this.#lease.respondedSeq > this.#participation.wantedSeq;
   }
 
+  /** Whether another node's lease renewals say that it is stopping. It can be true only on the leader. */
+  isStopping(node: NodeId): boolean {
+    return this.#leader.current?.grants.isStopping(node) === true;
+  }
+
   /** Whether no node is eligible for shards and no map is pending. It can be true only on the leader. */
   get hasNoCandidates(): boolean {
     return this.#leader.current?.coordinator.hasNoEligibleNodes === true && this.#maps.pending === undefined;

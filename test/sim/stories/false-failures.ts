@@ -29,7 +29,7 @@ function pauseRepeatedly(simulation: Simulation, { process }: Machine): void {
 }
 
 export const HARMLESS_FAULTS: Readonly<Record<string, (roles: Roles) => void>> = {
-  'no other fault': () => undefined,
+  'nothing else happens': () => undefined,
   'a member does not hear the leader': ({ simulation, leader, victim }) => cut(simulation, [leader], [victim]),
   'the leader does not hear a member': ({ simulation, leader, victim }) => cut(simulation, [victim], [leader]),
   'a member is cut off from the leader': ({ simulation, leader, victim }) => separate(simulation, victim, [leader]),

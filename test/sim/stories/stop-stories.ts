@@ -128,7 +128,20 @@ function scaledIn(how: 'together' | 'one after the other', declared: number): Sc
   });
 }
 
+function leaderStops(followers: 0 | 1): Scenario {
+  return story(`a leader that stops with ${followers} others causes one election`, DECLARED_FIVE, (simulation) => {
+    simulation.run(1_000);
+    const { term } = leaderView(simulation);
+    const tookMs = leaveTogether(simulation, [leaderOf(simulation), followerOf(simulation)].slice(0, 1 + followers));
+    if (followers === 0) assert.ok(tookMs < 300, `it took ${tookMs} ms`);
+    serves(simulation, 'the others');
+    assert.equal(leaderView(simulation).term, term + 1);
+  });
+}
+
 export const STOP_STORIES: readonly Scenario[] = [
+  leaderStops(0),
+  leaderStops(1),
   keepsVote(0),
   keepsVote(3),
   allStopAtOnce(3, 0),
@@ -341,7 +354,8 @@ export const STOP_STORIES: readonly Scenario[] = [
       const slow = simulation.machines.find((one) => one !== stopping && one !== leaderOf(simulation)) as Machine;
       simulation.request(stopping, { kind: 'drain' });
       simulation.run(2_000);
-      slow.process?.pause(1_200, 'stopped');
+      // After a longer pause, its lease would have ended, and it would have failed.
+      slow.process?.pause(850, 'stopped');
       simulation.run(500);
       leaveTogether(simulation, [stopping]);
       serves(simulation, 'the other two');

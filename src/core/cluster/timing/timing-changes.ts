@@ -189,9 +189,11 @@ export class TimingChanges {
   #followsStart({ cause, changedMs, timing }: TimingRecord, now: MonotonicMs): boolean {
     if (cause === 'operator' || timing.leaseMs <= DEFAULT_TIMING.leaseMs) return false;
     const changedAt = now - (this.#context.wallMs(now) - changedMs);
+    // The steps back come only after the load has ended.
+    const withinMs = cause === 'recovery' ? 3 * START_MS : START_MS;
     const started = this.#context.peers
       .all()
-      .filter(({ seenAt }) => seenAt <= changedAt && changedAt - seenAt <= START_MS);
+      .filter(({ seenAt }) => seenAt <= changedAt && changedAt - seenAt <= withinMs);
     return started.length >= START_NODES;
   }
 

@@ -17,6 +17,7 @@ import type { Peer, Peers } from '../peers/peers.ts';
 import type { Features } from '../replica/features.ts';
 import type { NumberRecords } from '../replica/number-records.ts';
 import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
 import type { ClusterTiming } from '../timing/cluster-timing.ts';
 import { type AutopilotInput, nextChange, type Presence, successor } from './autopilot-plan.ts';
 import type { ClusterSize } from './cluster-size.ts';
@@ -29,6 +30,8 @@ import { planStops, type StoppingVoter } from './stop-plan.ts';
 import { type RespondToStop, StopRequests } from './stop-requests.ts';
 
 const EVALUATE_MS = 250;
+/** The interval while a stopping voter waits, for example until a new leader has heard from the other voters. */
+const EVALUATE_STOPS_MS = 10;
 const PERIOD_SLACK_MS = 60;
 /** For this long after its creation, a cluster grows without the usual delays. */
 const NEW_CLUSTER_MS = 60_000;
@@ -37,10 +40,7 @@ const REQUEST_MS = 10_000;
 const REQUESTS_MAX = 256;
 /** The maximum lag in log entries. A voter that is further behind could not immediately help form a quorum. */
 const LAG_MAX = 1_000;
-/**
- * How long after its election a leader may still lack the stop requests that other nodes sent to its predecessor. Each
- * is retried every 250 ms.
- */
+/** How long a stopping leader waits for stop requests that it expects, each of which is retried every 250 ms. */
 const COLLECT_STOPS_MS = 350;
 
 type PendingRequest =
@@ -74,6 +74,7 @@ type AutopilotContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'serf' | 
         | 'yieldsTo'
       >;
       readonly self: MemberId;
+      readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
       readonly size: Pick<
         ClusterSize,
         'declaredSize' | 'recordShrink' | 'refreshRecords' | 'updateRecords' | 'votersMin'
@@ -228,21 +229,23 @@ export class Autopilot {
 
   /**
    * Transfers leadership to another voter because this node is stopping. It is called repeatedly until the node is no
-   * longer the leader. A new leader first waits to learn which other nodes are also stopping, so that leadership does not
-   * pass from one stopping node to the next. `formerLeader` has failed to replace this node, so other voters come first.
+   * longer the leader. If it is new, or another voter is still draining to stop, it first waits for their stop requests,
+   * so that leadership does not pass from one stopping node to the next. `formerLeader` has failed to replace this node,
+   * so other voters come first.
    */
   handOverToStop(now: MonotonicMs, effects: ClusterEffect[], formerLeader?: MemberId): void {
-    this.#handOverAt ??= Math.max(now, this.#electedAt + COLLECT_STOPS_MS);
+    const { peers, ownMember } = this.#context;
+    const { replica, self, shardingDriver } = ownMember;
+    const { voters } = replica.configuration;
+    const isAlone = !voters.some((voter) => voter !== self && shardingDriver.sharding.isStopping(nodeIdOf(voter)));
+    this.#handOverAt ??= Math.max(now, (isAlone ? this.#electedAt : now) + COLLECT_STOPS_MS);
     this.#nextAt = now;
     if (now < this.#handOverAt) return;
-    const { peers, ownMember } = this.#context;
-    const { replica, self } = ownMember;
     const requestId = this.#context.nextRequestId();
     if (!replica.hasVoters) {
       replica.step({ kind: 'transferLeader', requestId }, now, effects);
       return;
     }
-    const { voters } = replica.configuration;
     const input = this.#input(now);
     const eligibleVoters = voters.filter(
       (voter) => voter !== self && !input.retiring.has(voter) && input.presence(voter) === 'running',
@@ -340,6 +343,7 @@ export class Autopilot {
     if (change !== undefined) return this.#change(change, now, effects);
     const waiting = this.#stoppingVoters(now).map(({ member }) => member);
     if (waiting.length === 0) this.#updateRecords(now, effects);
+    else this.#nextAt = now + EVALUATE_STOPS_MS;
     if (replica.configuration.learners.length === 0) return;
     const target = this.#spareSearch.nextLeader(this.#input(now), waiting, replica.raft?.sustainedSyncMs ?? 0);
     if (target === undefined) return;
@@ -460,7 +464,9 @@ export class Autopilot {
     const { voters } = replica.configuration;
     const members = membersOf(replica.configuration);
     for (const member of this.#absentSince.keys()) if (!members.includes(member)) this.#absentSince.delete(member);
-    if (replica.raft !== undefined) this.#learners.observe(replica.raft, ownMember.timing.current.leaseMs, now);
+    // A stopping voter waits for only a fixed time, in which several spare nodes must get their turn.
+    const leaseMs = this.#stoppingVoters(now).length > 0 ? undefined : ownMember.timing.current.leaseMs;
+    if (replica.raft !== undefined) this.#learners.observe(replica.raft, leaseMs, now);
     this.#evenSince = voters.length % 2 === 0 ? (this.#evenSince ?? now) : undefined;
     const alive = new Set(peers.alive().map((peer) => peer.member));
     for (const member of alive) if (!this.#aliveSince.has(member)) this.#aliveSince.set(member, now);

@@ -33,7 +33,8 @@ export class LearnerWatch {
     this.#removedAt.clear();
   }
 
-  observe(raft: Consensus, leaseMs: number, now: MonotonicMs): void {
+  /** Without `leaseMs`, the timeouts do not grow. */
+  observe(raft: Consensus, leaseMs: number | undefined, now: MonotonicMs): void {
     const { learners } = raft.configuration;
     for (const [member, at] of this.#removedAt) if (now - at >= REMEMBERED_MS) this.#removedAt.delete(member);
     for (const member of this.#learners.keys()) {
@@ -48,8 +49,8 @@ export class LearnerWatch {
       this.#learners.set(member, contact);
       this.#removedAt.delete(member);
     }
-    const leaseRatio = Math.max(1, leaseMs / DEFAULT_TIMING.leaseMs);
-    this.#slowdown = Math.min(SLOWDOWN_MAX, leaseRatio * (1 + this.#removedAt.size));
+    const leaseRatio = Math.max(1, (leaseMs ?? 0) / DEFAULT_TIMING.leaseMs);
+    this.#slowdown = leaseMs === undefined ? 1 : Math.min(SLOWDOWN_MAX, leaseRatio * (1 + this.#removedAt.size));
   }
 
   isOverdue(member: MemberId, now: MonotonicMs): boolean {

@@ -16,7 +16,7 @@ const QUIET_MS_MAX = 2_000;
 const DELAY_MS_PER_NODE = 500;
 const DELAY_MS_MAX = 15_000;
 /** A node that arrives this long after the previous one starts a new batch, unless others are still waiting. */
-const BATCH_GAP_MS = 500;
+const BATCH_GAP_MS = 2_000;
 /** A member that has not requested a lease for this long is no longer waited for. Its links may be blocked. */
 const EXPECTED_MS = 60_000;
 

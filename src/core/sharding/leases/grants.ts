@@ -303,6 +303,10 @@ export class Grants {
     return this.#voters.has(node);
   }
 
+  isStopping(node: NodeId): boolean {
+    return this.#holders.get(node)?.isStopping === true;
+  }
+
   /** Returns what the process has last reported. */
   reportOf(pair: OwnerPair): HolderReport | undefined {
     return this.#holders.find(pair);

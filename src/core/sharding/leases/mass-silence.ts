@@ -1,7 +1,7 @@
 /**
- * Delays failover when many owners fall silent at once (ownership.md O-27). The usual cause is a stalled host or
- * network, and moving all of their shards away and back would add to the load. An owner that gossip has declared failed
- * gets no delay, and is replaced when its lease has expired.
+ * Delays failover when many owners fall silent at once (ownership.md O-27). The usual cause is an overloaded
+ * host or network, and moving all of their shards away and back would add to the load. This helps only owners that still
+ * respond to gossip. One that gossip has declared failed is replaced when its lease has expired.
  */
 import { DEFAULT_TIMING } from '../../../model/cluster/timing-steps.ts';
 import type { NodeId } from '../../../model/ids.ts';

@@ -5,7 +5,7 @@ import { LearnerWatch } from '../../../../src/core/cluster/voters/learner-watch.
 import type { MemberId } from '../../../../src/model/ids.ts';
 
 /** Adds one silent learner after another, and returns the seconds after which each is considered unreachable. */
-function measureTimeouts(leaseMs: number, count: number): number[] {
+function measureTimeouts(leaseMs: number | undefined, count: number): number[] {
   const watch = new LearnerWatch();
   let now = 0;
   return Array.from({ length: count }, (_, at) => {
@@ -26,5 +26,9 @@ describe('a silent learner', () => {
 
   it('gets more time if it has replaced other silent learners', () => {
     assert.deepEqual(measureTimeouts(2_700, 6), [3, 6, 9, 12, 13.5, 13.5]);
+  });
+
+  it('gets no more time while a voter is waiting to stop', () => {
+    assert.deepEqual(measureTimeouts(undefined, 3), [3, 3, 3]);
   });
 });
