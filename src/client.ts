@@ -42,10 +42,11 @@ export { logIn, type LoginOptions } from './client/login.ts';
 export { type Credential, CredentialFileError, readCredential } from './io/tls/credential-file.ts';
 export { NodeNotReachedError, WrongAuthorityError } from './io/tls/presented-ca.ts';
 export { connectKv, type ConnectKvOptions } from './client/kv-stream.ts';
-export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv/kv.ts';
+export type { KeyValue, KvCompare, KvResult, Revision } from './model/kv/kv.ts';
 export type {
   KvBytes,
   KvCompareInput,
+  KvKeyRange,
   KvKeys,
   KvMutationInput,
   KvOperationInput,

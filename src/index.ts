@@ -51,6 +51,7 @@ export type { PermitRequest } from './api/node-requests.ts';
 export type {
   KvBytes,
   KvCompareInput,
+  KvKeyRange,
   KvKeys,
   KvMutationInput,
   KvOperationInput,
@@ -79,7 +80,7 @@ export { shardOfKey } from './api/shard-of-key.ts';
 export { type KeyLayout, NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
 export type { ShardHash } from './model/shards/shard-map.ts';
 export type { ShardReadings } from './node/library/shard-api.ts';
-export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv/kv.ts';
+export type { KeyValue, KvCompare, KvResult, Revision } from './model/kv/kv.ts';
 export {
   type AcquiredShard,
   HandOverRefusedError,

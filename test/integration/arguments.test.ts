@@ -418,7 +418,7 @@ async function checkKeys({ kv }: library.FunkNode): Promise<void> {
       /compares\[0\]\.operand must be text or bytes/,
     ],
     [() => odd.delete({ prefix: undefined }), /keys\.prefix must be text or bytes/],
-    [() => odd.delete({ key: 'a' }), /keys\.end must be text or bytes/],
+    [() => odd.delete({ key: 'a', end: undefined }), /keys\.end must be text or bytes/],
     [() => odd.put('a', '2', { timeoutMs: 'soon' }), /options\.timeoutMs must be milliseconds/],
     [() => kv.put('x'.repeat(2_000_000), 'v'), /1572864 bytes/],
     [() => kv.put('a', 'x'.repeat(2_000_000)), /1572864 bytes/],

@@ -246,7 +246,7 @@ async function* scanKeys(
 
 async function countItems({ kv, call }: StoreCalls, queue: JobName): Promise<QueueCounts> {
   const readAll = async (queries: readonly StoreQuery[]): Promise<readonly RangeFound[]> => {
-    const ranges = queries.map((query) => ({ kind: 'range', ...query }) as const);
+    const ranges = queries.map(({ rangeEnd, ...query }) => ({ kind: 'range', ...query, end: rangeEnd }) as const);
     return (await kv.txn([], ranges, [], call)).results as readonly RangeFound[];
   };
   return (await countQueue(readAll, prefixOf(queue), Date.now())).counts;

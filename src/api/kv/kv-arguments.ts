@@ -9,6 +9,7 @@ import {
   type Check,
   either,
   fields,
+  InvalidArgumentError,
   isObject,
   isText,
   kinds,
@@ -40,24 +41,24 @@ import { InvalidKvRequestError, TooLargeError } from './kv-errors.ts';
 export type KvBytes = string | Uint8Array;
 
 /** Selects a single key, all keys that start with `prefix`, or all keys from `key` (inclusive) to `end` (exclusive). */
-export type KvKeys = KvBytes | { readonly prefix: KvBytes } | { readonly key: KvBytes; readonly end: KvBytes };
+export type KvKeyRange =
+  | { readonly key: KvBytes }
+  | { readonly prefix: KvBytes }
+  | { readonly key: KvBytes; readonly end: KvBytes };
 
-/** Selects the keys from `key` (inclusive) to `rangeEnd` (exclusive), or only `key` if `rangeEnd` is omitted. */
-interface KeysInput {
-  readonly key: KvBytes;
-  readonly rangeEnd?: KvBytes;
-}
+/** A single key, or a range of keys. */
+export type KvKeys = KvBytes | KvKeyRange;
 
 /** An operation in a transaction. Set `prevKv` to also return the previous value. */
 export type KvOperationInput =
   | { readonly kind: 'put'; readonly key: KvBytes; readonly value: KvBytes; readonly prevKv?: boolean }
-  | ({ readonly kind: 'delete'; readonly prevKv?: boolean } & KeysInput)
+  | ({ readonly kind: 'delete'; readonly prevKv?: boolean } & KvKeyRange)
   | ({
       readonly kind: 'range';
       readonly limit?: number;
       readonly keysOnly?: boolean;
       readonly countOnly?: boolean;
-    } & KeysInput);
+    } & KvKeyRange);
 
 /**
  * A condition in a transaction. For a key that does not exist, the revisions and the version are 0, and every
@@ -68,6 +69,7 @@ export type KvCompareInput = { readonly key: KvBytes; readonly relation: KvRelat
   | { readonly target: 'value'; readonly operand: KvBytes }
 );
 
+/** A put, a delete or a transaction. */
 export type KvMutationInput =
   | Exclude<KvOperationInput, { kind: 'range' }>
   | {
@@ -85,25 +87,26 @@ interface KvChecks {
   readonly compares: Check;
   readonly operations: Check;
   readonly mutation: Check;
-  readonly query: ArgumentChecks;
+  readonly query: Check;
 }
 
 /**
  * Creates the checks. `part` validates keys and values, `rest` wraps the check for each field that has a default, and
- * `object` checks the fields of an operation or a comparison, and `parts` a list of them.
+ * `object` checks the fields of an operation or a comparison, and `parts` a list of them. `withRange` checks an object
+ * that has a range of keys besides the given fields.
  */
 function createKvChecks(
   part: Check,
   rest: (check: Check) => Check,
   object: typeof fields,
   parts: typeof listOf,
+  withRange: (checks: ArgumentChecks) => Check,
 ): KvChecks {
   const operation = (checks: ArgumentChecks): Check => object({ kind: anything, ...checks });
   const flag = rest(booleanValue);
-  const range = { key: part, rangeEnd: rest(part) };
-  const query = { ...range, limit: rest(count), keysOnly: flag, countOnly: flag };
+  const query = { limit: rest(count), keysOnly: flag, countOnly: flag };
   const put = operation({ key: part, value: part, prevKv: flag });
-  const remove = operation({ ...range, prevKv: flag });
+  const remove = withRange({ kind: anything, prevKv: flag });
   const comparison = object({
     key: part,
     relation: oneOf('equal', 'notEqual', 'less', 'greater'),
@@ -115,9 +118,9 @@ function createKvChecks(
     const { target, operand } = value as KvCompareInput;
     (target === 'value' ? part : count)(operand, `${name}.operand`);
   });
-  const operations = parts(kinds({ put, delete: remove, range: operation(query) }));
+  const operations = parts(kinds({ put, delete: remove, range: withRange({ kind: anything, ...query }) }));
   const txn = operation({ compares, success: operations, failure: rest(operations) });
-  return { compares, operations, mutation: kinds({ put, delete: remove, txn }), query };
+  return { compares, operations, mutation: kinds({ put, delete: remove, txn }), query: withRange(query) };
 }
 
 /** Checks the length first, because every part of a transaction can have a large value. */
@@ -129,8 +132,26 @@ function limitedListOf(check: Check): Check {
   };
 }
 
-const given: KvChecks = createKvChecks(textOrBytes, optional, optionFields, limitedListOf);
-const complete: KvChecks = createKvChecks(bytes, (check) => check, fields, listOf);
+/** A `prefix` or an `end` that is present must have a value, because omitting it would select other keys. */
+function withGivenRange(checks: ArgumentChecks): Check {
+  const prefixed = optionFields({ ...checks, prefix: textOrBytes });
+  const bounded = optionFields({ ...checks, key: textOrBytes, end: textOrBytes });
+  const single = optionFields({ ...checks, key: textOrBytes }, ['prefix', 'end']);
+  return (value, name) => {
+    const range = value as Readonly<Record<string, unknown>>;
+    if (!('prefix' in range)) return ('end' in range ? bounded : single)(range, name);
+    if (range['key'] !== undefined || range['end'] !== undefined)
+      throw new InvalidArgumentError(`${name} has a prefix, so it cannot also have a key or an end`);
+    prefixed(range, name);
+  };
+}
+
+function withCompleteRange(checks: ArgumentChecks): Check {
+  return fields({ ...checks, key: bytes, rangeEnd: bytes });
+}
+
+const given: KvChecks = createKvChecks(textOrBytes, optional, optionFields, limitedListOf, withGivenRange);
+const complete: KvChecks = createKvChecks(bytes, (check) => check, fields, listOf, withCompleteRange);
 
 const writeId: Check = fields({ session: count, seq: count });
 
@@ -140,7 +161,7 @@ export const kvRequest: Check = kinds({
     mutation: complete.mutation,
     session: optional(fields({ session: count, seq: count, ackedBelow: count, after: optional(listOf(writeId)) })),
   }),
-  read: fields({ query: fields(complete.query), consistency: oneOf('linearizable', 'stale') }),
+  read: fields({ query: complete.query, consistency: oneOf('linearizable', 'stale') }),
   openSession: fields({}),
   closeSession: fields({ session: count }),
 });
@@ -152,8 +173,7 @@ const keys: Check = either(
   'text, bytes, { prefix } or { key, end }',
   [isText, textOrBytes],
   [isBytes, textOrBytes],
-  [(value) => isObject(value) && 'prefix' in value, optionFields({ prefix: textOrBytes })],
-  [isObject, optionFields({ key: textOrBytes, end: textOrBytes })],
+  [isObject, withGivenRange({})],
 );
 const expected: Check = either(
   'text, bytes, { modRevision } or undefined',
@@ -188,12 +208,15 @@ export function toKvBytes(part: KvBytes): Uint8Array {
 
 /** Throws a `TooLargeError` if a bound is longer than a request may be by default. */
 export function toKeyRange(wanted: KvKeys): KeyRange {
-  const bounds = typeof wanted === 'string' || wanted instanceof Uint8Array ? [wanted] : Object.values(wanted);
-  for (const bound of bounds) checkSize(sizeOf(bound));
-  if (typeof wanted === 'string' || wanted instanceof Uint8Array)
-    return { key: toKvBytes(wanted), rangeEnd: EMPTY_BYTES };
-  if ('end' in wanted) return { key: toKvBytes(wanted.key), rangeEnd: toKvBytes(wanted.end) };
-  return prefixRange(toKvBytes(wanted.prefix));
+  const range = typeof wanted === 'string' || wanted instanceof Uint8Array ? { key: wanted } : wanted;
+  for (const bound of boundsOf(range)) checkSize(sizeOf(bound));
+  if ('prefix' in range) return prefixRange(toKvBytes(range.prefix));
+  return { key: toKvBytes(range.key), rangeEnd: 'end' in range ? toKvBytes(range.end) : EMPTY_BYTES };
+}
+
+function boundsOf(range: KvKeyRange): readonly KvBytes[] {
+  if ('prefix' in range) return [range.prefix];
+  return 'end' in range ? [range.key, range.end] : [range.key];
 }
 
 /** Applies the store's limits first, so that a request that is far beyond them is neither copied nor sent. */
@@ -211,7 +234,8 @@ export function toKvMutation(mutation: KvMutationInput): KvMutation {
 
 function measure(part: KvMutationInput | KvOperationInput | KvCompareInput): number {
   if (!('kind' in part)) return sizeOf(part.key) + (part.target === 'value' ? sizeOf(part.operand) : 0);
-  if (part.kind !== 'txn') return sizeOf(part.key) + sizeOf(part.kind === 'put' ? part.value : part.rangeEnd);
+  if (part.kind === 'put') return sizeOf(part.key) + sizeOf(part.value);
+  if (part.kind !== 'txn') return boundsOf(part).reduce((sum, bound) => sum + sizeOf(bound), 0);
   let size = 0;
   for (const list of [part.compares, part.success, part.failure ?? []]) {
     checkPartCount(list.length);
@@ -227,7 +251,7 @@ function checkPartCount(length: number): void {
     );
 }
 
-function sizeOf(part: KvBytes = EMPTY_BYTES): number {
+function sizeOf(part: KvBytes): number {
   return typeof part === 'string' ? Buffer.byteLength(part) : part.length;
 }
 
@@ -236,10 +260,11 @@ function checkSize(size: number): void {
 }
 
 function toKvOperation(operation: KvOperationInput): KvOperation {
-  const key = toKvBytes(operation.key);
-  if (operation.kind === 'put')
-    return { kind: 'put', key, value: toKvBytes(operation.value), prevKv: operation.prevKv ?? false };
-  const rangeEnd = toKvBytes(operation.rangeEnd ?? EMPTY_BYTES);
+  if (operation.kind === 'put') {
+    const { key, value, prevKv = false } = operation;
+    return { kind: 'put', key: toKvBytes(key), value: toKvBytes(value), prevKv };
+  }
+  const { key, rangeEnd } = toKeyRange(operation);
   if (operation.kind === 'delete') return { kind: 'delete', key, rangeEnd, prevKv: operation.prevKv ?? false };
   const { limit = 0, keysOnly = false, countOnly = false } = operation;
   return { kind: 'range', key, rangeEnd, limit, keysOnly, countOnly };

@@ -15,7 +15,6 @@ import { assert } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
 import type {
   KeyValue,
-  KvCompare,
   KvConsistency,
   KvMutation,
   KvOperation,
@@ -197,6 +196,7 @@ export class KvClient implements AsyncDisposable {
     return kvs[0];
   }
 
+  /** Reads a key or a range of keys, in the order of the keys. */
   async range(keys: KvKeys, options: KvRangeOptions = {}): Promise<KvRangeAnswer> {
     const { limit = 0, keysOnly = false, consistency = 'linearizable' } = options;
     const query = { ...toKeyRange(keys), limit, keysOnly, countOnly: false };
@@ -245,9 +245,9 @@ export class KvClient implements AsyncDisposable {
    * transaction is atomic and uses a single revision.
    */
   async txn(
-    compares: readonly (KvCompare | KvCompareInput)[],
-    success: readonly (KvOperation | KvOperationInput)[],
-    failure: readonly (KvOperation | KvOperationInput)[] = [],
+    compares: readonly KvCompareInput[],
+    success: readonly KvOperationInput[],
+    failure: readonly KvOperationInput[] = [],
     options?: KvCallOptions,
   ): Promise<KvTxnAnswer> {
     const { revision, result } = await this.#mutate(toKvMutation({ kind: 'txn', compares, success, failure }), options);
@@ -256,7 +256,7 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Performs a put, a delete or a transaction. It takes effect at most once, no matter how often it is retried. */
-  async mutate(mutation: KvMutation | KvMutationInput, options?: KvCallOptions): Promise<KvDone> {
+  async mutate(mutation: KvMutationInput, options?: KvCallOptions): Promise<KvDone> {
     const done = await this.#mutate(toKvMutation(mutation), options);
     // Copy the result, because a node that runs in this thread keeps the original in its session cache.
     const { result } = done;

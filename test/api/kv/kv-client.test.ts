@@ -240,3 +240,24 @@ test('modifying a result does not change the reply that the session keeps', asyn
   assert(repeated.result.kind === 'put');
   assert.deepEqual(repeated.result.prev?.value, utf8('old'));
 });
+
+test('selects the same keys with a range in every method', async () => {
+  const key = fc.string({ unit: fc.constantFrom('a', 'b', '/'), minLength: 1, maxLength: 3 });
+  const range = fc.oneof(fc.record({ key }), fc.record({ prefix: key }), fc.record({ key, end: key }));
+  const property = fc.asyncProperty(fc.uniqueArray(key), range, fc.boolean(), async (keys, wanted, isInTxn) => {
+    const client = new KvClient(new Store().ask);
+    for (const one of keys) await client.put(one, '');
+    const isSelected = (one: string): boolean => {
+      if ('prefix' in wanted) return one.startsWith(wanted.prefix);
+      return 'end' in wanted ? one >= wanted.key && one < String(wanted.end) : one === wanted.key;
+    };
+    const [found] = (await client.txn([], [{ kind: 'range', ...wanted }])).results;
+    assert(found?.kind === 'range');
+    for (const { kvs } of [found, await client.range(wanted)])
+      assert.deepEqual(kvs.map(({ keyText }) => keyText), keys.filter(isSelected).sort());
+    await (isInTxn ? client.txn([], [{ kind: 'delete', ...wanted }]) : client.delete(wanted));
+    const { kvs } = await client.range({ prefix: '' });
+    assert.deepEqual(kvs.map(({ keyText }) => keyText), keys.filter((one) => !isSelected(one)).sort());
+  });
+  await fc.assert(property, { seed: TEST_SEED });
+});

@@ -40,7 +40,7 @@ it('nodes survive requests for huge results, and forward large ones', async () =
   const ranges = Array(127).fill({ request_range: prefix('k') });
   for (const success of [ranges, [{ request_put: { key: btoa('written') } }, ...ranges]])
     assert.match((await post(voter, 'txn', { success })).message ?? 'done', /response is too large/);
-  const list = { kind: 'range', key: 'k/', rangeEnd: 'k0' } as const;
+  const list = { kind: 'range', prefix: 'k/' } as const;
   const write = kv.txn([], [{ kind: 'put', key: 'written', value: '' }, ...Array(127).fill(list)], [], { timeoutMs });
   await assert.rejects(write, { code: 'FUNK_TOO_LARGE' });
   assert.equal(await kv.get('written', { timeoutMs }), undefined);

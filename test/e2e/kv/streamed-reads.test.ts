@@ -101,7 +101,7 @@ it('every API returns all keys of a large range', async () => {
   await using embedded = new FunkNode({ clusterName: cluster, role: 'non-member', interface: '127.0.0.1', join });
   await embedded.start();
   assertComplete((await embedded.kv.range({ prefix: 'k/' }, { timeoutMs })).kvs);
-  const { result } = await embedded.kv.mutate({ kind: 'delete', ...RANGE, prevKv: true }, { timeoutMs });
+  const { result } = await embedded.kv.mutate({ kind: 'delete', prefix: 'k/', prevKv: true }, { timeoutMs });
   assert(result.kind === 'delete');
   assertComplete(result.prevs);
 });
