@@ -18,6 +18,8 @@ export const EXIT_UNKNOWN = 3;
 
 /** An error that makes the program exit with the given code and message. */
 export class ExitError extends Error {
+  /** The prefix marks an error whose message is complete, so that its cause is not printed too. */
+  readonly code = 'FUNK_COMMAND_FAILED';
   readonly exitCode: number;
   constructor(exitCode: number, message: string, options?: ErrorOptions) {
     super(message, options);

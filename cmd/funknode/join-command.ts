@@ -6,6 +6,7 @@ import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/en
 import { localEndpoint } from '../../src/model/node/local-endpoint.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import type { Log } from './logging.ts';
+import { errorMessage } from '../../src/model/text/error-text.ts';
 
 /**
  * Wraps a logger so that `onSecured` is called with the path of the first credential. This event is logged only once in
@@ -63,6 +64,6 @@ export async function printJoinCommand(
     const command = `${programCommand('funknode')} ${text}`;
     process.stdout.write(`\nTo add a node, run this ${where} within 24 hours:\n\n  ${command}\n\n${note}`);
   } catch (error) {
-    log.say('warn', 'secured', `there is no token yet (${String(error)}): ${advice}`);
+    log.say('warn', 'secured', `there is no token yet (${errorMessage(error)}): ${advice}`);
   }
 }

@@ -21,6 +21,7 @@ import {
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { renameAsync } from '../io/platform/files.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 
 const FLUSH_MS = 500;
 /** The minimum file size for compaction. */
@@ -71,7 +72,7 @@ export class GossipSnapshot {
     if (path === undefined) return undefined;
     const onWarning = (text: string): void => logger.log('warn', 'snapshot', { text });
     return await GossipSnapshot.open({ path, rejoinsAfterLeave, onWarning }).catch((error: Error) => {
-      throw new ConfigError([`snapshot: ${path} cannot be used: ${error.message}`]);
+      throw new ConfigError([`snapshot: ${path} cannot be used: ${errorMessage(error)}`]);
     });
   }
 
@@ -210,6 +211,6 @@ export class GossipSnapshot {
   #warn(error: Error): void {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
-    this.#options.onWarning(`${this.#options.path} could not be written: ${error.message}`);
+    this.#options.onWarning(`${this.#options.path} could not be written: ${errorMessage(error)}`);
   }
 }

@@ -86,6 +86,7 @@ import { runStandIns, type StandInHooks } from './stand-ins.ts';
 import { SerfAgent } from './serf-agent.ts';
 import { ConnectionBudget } from '../model/node/connection-budget.ts';
 import { readDescriptorLimit } from '../io/descriptor-limit.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 
 /** The logger that is used if the application does not provide one. */
 const SILENT: Logger = { log: () => {}, child: () => SILENT };
@@ -679,7 +680,7 @@ export class LocalNode implements NodeRunner {
       await this.#application?.dismiss();
       await this.#handle?.leave().catch((error: unknown) => {
         if (error instanceof OutcomeUnknownError) this.#loop?.stop(error.message, EXIT_NOT_REPLACED);
-        else this.#hooks.logger?.log('warn', 'leave', { text: String(error) });
+        else this.#hooks.logger?.log('warn', 'leave', { text: errorMessage(error) });
       });
       this.#loop.stop('left gracefully', 0);
     }

@@ -19,6 +19,7 @@ import { AuditLog } from '../servers/access/audit-log.ts';
 import type { ProtectedMode } from '../servers/access/protected-mode.ts';
 import { type EnforcementMemory, UserAccess } from '../servers/access/user-access.ts';
 import type { NodeLoop } from './node-loop.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 
 /** Creates this node's access control, based on the users in its store. */
 export function createUserAccess(
@@ -76,7 +77,7 @@ function openEnforcementMemory(dataDir: string, logger: Logger): EnforcementMemo
   const path = join(dataDir, 'ENFORCED');
   const writer = new StateWriter<boolean>(
     (isEnforced) => (isEnforced ? writeDurably(path, '') : removeDurably(path)),
-    (error) => logger.log('warn', 'enforcedNotKept', { path, error: String(error) }),
+    (error) => logger.log('warn', 'enforcedNotKept', { path, error: errorMessage(error) }),
   );
   return {
     wasEnforced: existsSync(path),

@@ -14,6 +14,7 @@ import { Discovery } from '../servers/discovery/discovery.ts';
 import { type DiscoveredPeer, strandedText, type StrandedNode } from '../servers/discovery/other-networks.ts';
 import { listOutsiders } from './health/discovered-peers.ts';
 import { isHostIn } from '../wire/memberlist/network.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 
 /**
  * The time to wait before warning about a node that mDNS advertises but that is unreachable. If that node does not have
@@ -121,7 +122,7 @@ function alternatives({ handle, config, remembered, logger }: NodeDiscoveryOptio
   try {
     return alternativeAddresses(config(), thisHost(), peers).map(({ address }) => address);
   } catch (error) {
-    logger.log('debug', 'mdns', { text: `failed to list the network interfaces: ${String(error)}` });
+    logger.log('debug', 'mdns', { text: `failed to list the network interfaces: ${errorMessage(error)}` });
     return [];
   }
 }

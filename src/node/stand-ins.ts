@@ -167,7 +167,7 @@ class StandIns {
     this.#search = this.#startMissing(view, outageMs)
       .catch((error: unknown) => {
         this.#searchAt = now + FAILED_MS;
-        this.#log('warn', `cannot search this machine for the directories of missing voters: ${String(error)}`);
+        this.#log('warn', `cannot search this machine for the directories of missing voters: ${errorMessage(error)}`);
       })
       .finally(() => {
         this.#search = undefined;
@@ -245,10 +245,10 @@ class StandIns {
 
   #end(standIn: StandIn, closing: Promise<void>): Promise<void> {
     const { slot } = standIn;
-    const closed = closing.catch((error: unknown) => this.#log('warn', `cannot close ${slot.path}: ${String(error)}`));
+    const closed = closing.catch((error: unknown) => this.#log('warn', `cannot close ${slot.path}: ${errorMessage(error)}`));
     standIn.ended ??= closed
       .then(() => returnSlot(slot))
-      .catch((error: unknown) => this.#log('warn', `cannot release ${slot.path}: ${String(error)}`))
+      .catch((error: unknown) => this.#log('warn', `cannot release ${slot.path}: ${errorMessage(error)}`))
       .finally(() => this.#running.delete(slot.path));
     return standIn.ended;
   }

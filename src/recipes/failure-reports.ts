@@ -1,12 +1,9 @@
 /** Reports errors from background work. Neither an error nor a failing callback may crash the process. */
-import { inspect, types } from 'node:util';
-import { errorMessage } from '../model/text/error-text.ts';
+import { types } from 'node:util';
+import { errorMessage, stackFrames, STORED_ERROR_CHARS_MAX } from '../model/text/error-text.ts';
 import { emitWarning } from '../io/process-warning.ts';
 
 export type ErrorListener = (error: unknown) => void;
-
-/** The maximum length of an error message that is written to the store. */
-export const STORED_CHARS_MAX = 1_000;
 
 /**
  * Returns a listener that passes errors to `onError`. If `onError` is not given, or if it fails itself, a process
@@ -26,16 +23,7 @@ export function callGuarded(what: string, callback: () => unknown): void {
   }
 }
 
-/** Converts any thrown value to a message. */
-export function describeError(error: unknown): string {
-  const message = errorMessage(error);
-  return (message === '[object Object]' ? inspect(error, { customInspect: false }) : message).slice(
-    0,
-    STORED_CHARS_MAX,
-  );
-}
-
 function warn(what: string, error: unknown): void {
-  const stack = types.isNativeError(error) && !('code' in error) ? error.stack?.replace(error.message, '') : undefined;
-  emitWarning(`${what}: ${describeError(error)}`, { stack });
+  const stack = types.isNativeError(error) && !('code' in error) ? stackFrames(error) : undefined;
+  emitWarning(`${what}: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`, { stack });
 }

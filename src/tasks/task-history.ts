@@ -53,7 +53,7 @@ export class TaskHistory {
     this.#failures = end.kind === 'returned' ? 0 : earlier + 1;
     this.lastEnd = end.kind;
     this.#recorded = run;
-    if (end.kind !== 'returned') this.lastError = errorMessage(end.error).slice(0, ERROR_LENGTH_MAX);
+    if (end.kind !== 'returned') this.lastError = errorMessage(end.error, ERROR_LENGTH_MAX);
   }
 
   get delayMs(): number {

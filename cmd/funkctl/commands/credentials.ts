@@ -25,6 +25,7 @@ import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs } from '../output.ts';
 import { promptSecret, readSecretInput } from '../secret-input.ts';
 import { exportableCredentials, isFromSecret } from '../../../src/client/secret-credentials.ts';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 
 // `funkctl login` and `logout`: store and delete this machine's credential for a secured cluster.
 
@@ -168,7 +169,7 @@ export async function writeCertificate(directory: string, options: GlobalOptions
     makeDirectoryDurablySync(directory);
     for (const [name, text] of Object.entries(files)) writeDurablySync(join(directory, name), text);
   } catch (error) {
-    throw new ExitError(EXIT_REFUSED, `failed to write the certificate files: ${String(error)}`, { cause: error });
+    throw new ExitError(EXIT_REFUSED, `failed to write the certificate files: ${errorMessage(error)}`, { cause: error });
   }
   const endsInMs = credentialExpiry(credential).endsAt - Date.now();
   if (options.json) return printJson({ folder: directory, files: Object.keys(files), endsInMs });

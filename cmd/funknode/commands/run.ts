@@ -74,7 +74,7 @@ export async function runNode(facts: RunFacts): Promise<number> {
   const node: FunkNode = new FunkNode(asProgram(config), hooks);
   process.on('SIGHUP', () => {
     // SIGHUP is also sent when the program's terminal closes. `listenForStop` handles that case.
-    if (!isHangUp()) node.reload().catch((error: unknown) => log.say('error', 'reload', String(error)));
+    if (!isHangUp()) node.reload().catch((error: unknown) => log.say('error', 'reload', errorMessage(error)));
   });
   using narrator = new Narrator(node, log);
   const ended = new Promise<number>((resolve) => {

@@ -519,7 +519,8 @@ function valueBytes(operation: KvMutation | KvOperation): number {
 }
 
 function timeoutError(isUncertain: boolean, cause: unknown): unknown {
-  return isUncertain ? new OutcomeUnknownError(`timed out; ${OUTCOME_UNKNOWN_ADVICE}`, { cause }) : cause;
+  if (!isUncertain) return cause;
+  return new OutcomeUnknownError(`timed out (${errorMessage(cause)}); ${OUTCOME_UNKNOWN_ADVICE}`, { cause });
 }
 
 function isRangeRead(request: KvRequest): boolean {

@@ -44,6 +44,7 @@ import type { Autopilot } from './voters/autopilot.ts';
 import type { GracefulLeave } from './voters/graceful-leave.ts';
 import type { Pauses } from './voters/pauses.ts';
 import type { RestartPermits } from './voters/restart-permits.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 const NOT_READY = 'this node has just become the leader: try again in a second';
 const CHANGED_CONCURRENTLY = 'the settings were changed concurrently by another request: review them and try again';
@@ -125,7 +126,7 @@ export class Requests {
       if (error instanceof InvariantError) throw error;
       this.#context.check();
       effects.push({ kind: 'failure', entryPoint: 'other', operation: `the request "${request.kind}"`, error });
-      const reason = `the request "${request.kind}" failed: ${String(error)}`;
+      const reason = `the request "${request.kind}" failed: ${errorMessage(error)}`;
       reply(requestId, refusal('REFUSED', reason), effects);
     }
   }

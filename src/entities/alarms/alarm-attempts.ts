@@ -32,7 +32,7 @@ const VOTER_POLL_MS = 500;
 
 export function afterFailure(before: AlarmAttempts | undefined, error: unknown, round?: number): AlarmAttempts {
   const { failures, round: sameRound } = before ?? NO_ATTEMPTS;
-  return { failures: failures + 1, error: errorMessage(error).slice(0, ERROR_LENGTH_MAX), round: round ?? sameRound };
+  return { failures: failures + 1, error: errorMessage(error, ERROR_LENGTH_MAX), round: round ?? sameRound };
 }
 
 export function afterInterruption(before: AlarmAttempts | undefined, now: number): AlarmAttempts {

@@ -1,5 +1,5 @@
 /** The form in which errors travel between nodes. */
-import { inspect, types } from 'node:util';
+import { types } from 'node:util';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { EntityError } from '../errors.ts';
 import { decodeValue, encodeValue } from '../values.ts';
@@ -30,7 +30,7 @@ export function encodeError(error: unknown): string {
     return JSON.stringify(toSent(error, [], { length: INNER_LENGTH_MAX }));
   } catch {
     // Any value can be thrown, including one whose fields throw when they are read.
-    return JSON.stringify(['Error', errorMessage(error).slice(0, TEXT_MAX), '', []] satisfies SentError);
+    return JSON.stringify(['Error', errorMessage(error), '', []] satisfies SentError);
   }
 }
 
@@ -72,7 +72,7 @@ function toSent(thrown: unknown, outer: readonly unknown[], budget: { length: nu
     }
   }
   const name = cut(fields['name'] ?? 'Error');
-  const message = cut(isError(thrown) ? fields['message'] : describe(thrown));
+  const message = cut(isError(thrown) ? fields['message'] : errorMessage(thrown));
   const stack = cut(fields['stack']);
   const names = cut([...omitted, ...keys.slice(PROPERTIES_MAX)].join(', '));
   const noted = `${stack || `${name}: ${message}`}\n    (properties that could not be copied: ${names})`;
@@ -92,13 +92,6 @@ function toMember(value: unknown, outer: readonly unknown[], budget: { length: n
 
 function cut(text: unknown): string {
   return String(text ?? '').slice(0, TEXT_MAX);
-}
-
-/** Returns the message for a thrown value that is not an error. */
-function describe(value: unknown): string {
-  const message = errorMessage(value);
-  const isUseless = message.includes('[object ') && typeof value === 'object';
-  return isUseless ? inspect(value, { depth: 1, breakLength: Number.POSITIVE_INFINITY }) : message;
 }
 
 /** Never throws, because it runs in socket handlers and timers. */

@@ -147,7 +147,7 @@ export class TcpNetwork implements EntityNetwork {
     let partial = '';
     this.#track(socket)
       .on('error', (error) => {
-        reason = error.message;
+        reason = errorMessage(error);
       })
       .once('close', () => listener.onClose(reason, wasOpen()))
       .setEncoding('utf8')

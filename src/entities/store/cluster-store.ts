@@ -5,6 +5,7 @@
 import type { KvOperationInput } from '../../api/kv/kv-arguments.ts';
 import type { KvClient } from '../../api/kv/kv-client.ts';
 import type { Change, Due, Row, RowVersion, EntityStore } from './store.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 const TIME_DIGITS = 16;
 /** The node rejects requests beyond 5,000, and the retries of a larger burst would keep it too busy to finish any. */
@@ -61,7 +62,7 @@ export class ClusterStore implements EntityStore {
     // The other changes in the transaction may be valid. An error here is reported for all of them as uncertain,
     // because some may have been written.
     const retries = await Promise.all(changes.map((change) => this.write([change]))).catch((error: unknown) => {
-      throw new Error(String(error), { cause: error });
+      throw new Error(errorMessage(error), { cause: error });
     });
     return retries.flat();
   }

@@ -141,7 +141,7 @@ export class PostgresQueries {
       return await withTimeLimit(this.#send(text, values), CLIENT_TIMEOUT_MS, () => new Error('the query timed out'));
     } catch (error) {
       const code = codeOf(error);
-      const message = `PostgreSQL: ${errorMessage(error) || code}`;
+      const message = `PostgreSQL: ${errorMessage(error)}`;
       if (PERMANENT_ERROR.test(code)) throw new EntityError('FUNK_STORE_REFUSED', message, { cause: error });
       throw new Error(message, { cause: error });
     }

@@ -91,7 +91,7 @@ export class EtcdCertificates {
       this.#logger.log('info', 'etcd', { text: 'reloaded the certificates for new connections' });
     } catch (error) {
       // The key may have been updated before its certificate. Keep the old pair until the certificate is updated too.
-      this.#logger.log('warn', 'etcd', { text: `failed to reload the certificates: ${String(error)}` });
+      this.#logger.log('warn', 'etcd', { text: `failed to reload the certificates: ${errorMessage(error)}` });
       this.#files.onReloadFailed?.();
     }
   }

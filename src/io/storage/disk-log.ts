@@ -21,6 +21,7 @@ import { encodePersistBatch } from './disk-log-wal.ts';
 import { LogMailbox, PAYLOAD_BYTES_MAX, type PackedReply } from './log-mailbox.ts';
 import { emptyStorageStats, recordSync } from './storage-stats.ts';
 import type { OwnStorageStats } from './storage-stats.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /**
  * The connection to the worker thread or, in tests, directly to the actor. It preserves the order of requests and
@@ -278,7 +279,7 @@ function workerLink(opening: LogOpenOptions): LogLink {
     onReply: (listener) => worker.on('message', (reply: PackedReply) => listener(mailbox.unpack(reply))),
     onGone: (listener) => {
       worker.on('error', (cause) =>
-        listener(new StoreBrokenError(`the log writer thread failed: ${String(cause)}`, { cause })),
+        listener(new StoreBrokenError(`the log writer thread failed: ${errorMessage(cause)}`, { cause })),
       );
       worker.on('exit', () => listener(new StoreClosedError()));
     },

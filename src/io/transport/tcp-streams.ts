@@ -8,6 +8,7 @@ import { peekFirstBytes, isHandshake } from '../tls/secure-accept.ts';
 import { TcpListener } from './tcp-listener.ts';
 import { gossipKind, isRejectedProbe, PORT_NAMES, portKindAt } from './port-kind.ts';
 import type { AdmitConnection } from '../../model/node/connection-budget.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /** memberlist's TCP timeout (LAN profile). An exchange that makes no progress for this long is aborted. */
 const IDLE_MS = 10_000;
@@ -206,7 +207,7 @@ export class TcpStreams implements AsyncDisposable {
       if (!isHttp && this.#sockets.get(stream) === socket) this.#events.bytes(stream, plainBytes(bytes));
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      failure = CAUSES[error.code ?? ''] ?? error.message;
+      failure = CAUSES[error.code ?? ''] ?? errorMessage(error);
     });
     socket.once('end', onClosed);
     socket.once('close', onClosed);

@@ -4,6 +4,7 @@
  * a bug.
  */
 import type { Logger } from '../ports/logger.ts';
+import { errorMessage, stackFrames, STORED_ERROR_CHARS_MAX } from '../text/error-text.ts';
 
 /** The values of the `entry_point` metric label. */
 export const ENTRY_POINTS = [
@@ -84,12 +85,12 @@ export class ContainedFailures {
     const { suppressed } = tally;
     tally.linesLeft -= 1;
     tally.suppressed = 0;
-    const { message, stack } = describeError(error);
+    const stack = stackFrames(error).slice(0, TEXT_CHARS_MAX);
     this.#logger.log('error', 'internalError', {
-      text: `${operation} failed: ${message}`.slice(0, TEXT_CHARS_MAX),
+      text: `${operation} failed: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`.slice(0, TEXT_CHARS_MAX),
       entryPoint,
       ...(suppressed > 0 && { suppressed }),
-      ...(stack !== undefined && { stack }),
+      ...(stack !== '' && { stack }),
     });
   }
 }
@@ -112,16 +113,4 @@ export function contained<Args extends readonly unknown[]>(
       if (onFailure !== undefined) contained(report, operation, onFailure)();
     }
   };
-}
-
-function describeError(error: unknown): { readonly message: string; readonly stack?: string } {
-  try {
-    if (!(error instanceof Error)) return { message: String(error) };
-    // Keep only the first line of the message, because later ones could pass for frames.
-    const stack = error.stack?.replace(error.message, () => error.message.split('\n', 1)[0] as string);
-    return { message: String(error), ...(stack !== undefined && { stack: stack.slice(-TEXT_CHARS_MAX) }) };
-  } catch {
-    // Any value can be thrown, including one that cannot be converted to a string.
-    return { message: 'an unprintable value was thrown' };
-  }
 }

@@ -17,6 +17,7 @@ import { HealthObserver, type HealthSample, watchedPeers } from './health-observ
 import { PortChecks } from './port-checks.ts';
 import type { JobMonitor } from './job-monitor.ts';
 import type { TaskMonitor } from './task-monitor.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 const SAMPLE_MS = 1_000;
 /** The interval while nothing is wrong. Sampling every second would add measurably to an idle node's CPU time. */
@@ -113,7 +114,7 @@ export class HealthMonitor implements Disposable {
     this.#logAt = now + LOG_AFTER_MS;
     this.#publishing = handle.setTags(new Map([[TAG_HEALTH, text]])).catch((error: unknown) => {
       if (this.#stop.signal.aborted) return;
-      logger.log('warn', 'health', { text: `failed to publish the health report "${text}": ${String(error)}` });
+      logger.log('warn', 'health', { text: `failed to publish the health report "${text}": ${errorMessage(error)}` });
     });
   }
 

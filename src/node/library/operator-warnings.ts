@@ -7,6 +7,7 @@ import { waitingText } from '../../model/text/waiting-text.ts';
 import { isSecuredNode } from '../log/start-facts.ts';
 import { emitWarning } from '../../io/process-warning.ts';
 import { formatLine } from '../../model/text/log-text.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /** The number of distinct process warnings for each kind of log event, so that one kind cannot crowd out the others. */
 const WARNINGS_MAX = 32;
@@ -29,7 +30,7 @@ export function processWarningLogger(stopping?: AbortSignal): Logger {
       const { text, error } = fields;
       if ((level !== 'warn' && level !== 'error') || ROUTINE_EVENTS.includes(event)) return;
       if (stopping?.aborted === true && level === 'warn' && event !== 'stopped') return;
-      const message = String(text ?? (error === undefined ? formatLine(event, fields) : `${event}: ${String(error)}`));
+      const message = String(text ?? (error === undefined ? formatLine(event, fields) : `${event}: ${errorMessage(error)}`));
       const seen = emitted.get(event) ?? new Set<string>();
       const condition = message.replace(AMOUNTS, '#');
       if (seen.has(condition) || seen.size >= WARNINGS_MAX) return;

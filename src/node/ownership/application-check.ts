@@ -12,6 +12,7 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_APPLICATION } from '../../model/gossip/tags.ts';
 import { killShell, spawnShell } from '../../io/platform/shell.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 export interface ApplicationCheckOptions {
   readonly handle: Pick<NodeHandle, 'setTags'>;
@@ -71,7 +72,7 @@ export class ApplicationCheck implements Disposable {
     await this.#options.handle
       .setTags(new Map([[TAG_APPLICATION, this.#state]]))
       .catch((error: unknown) =>
-        logger.log('warn', 'application', { text: `failed to publish the application's state: ${String(error)}` }),
+        logger.log('warn', 'application', { text: `failed to publish the application's state: ${errorMessage(error)}` }),
       );
   }
 
@@ -137,7 +138,7 @@ function probeUrl(url: string, timeoutMs: number): Promise<string | undefined> {
     const signal = AbortSignal.timeout(timeoutMs);
     const onFailure = (error: Error): void =>
       resolve(
-        signal.aborted ? `${url} did not respond within ${formatExactDuration(timeoutMs)}` : `${url}: ${error.message}`,
+        signal.aborted ? `${url} did not respond within ${formatExactDuration(timeoutMs)}` : `${url}: ${errorMessage(error)}`,
       );
     const request = (url.startsWith('https:') ? getSecurely : get)(url, { signal, agent: false }, (response) => {
       const { statusCode = 0 } = response;
@@ -160,7 +161,7 @@ function runCommand(command: string, timeoutMs: number, env: NodeJS.ProcessEnv):
       clearTimeout(limit);
       resolve(problem);
     };
-    child.once('error', (error) => end(`${command} could not be run: ${error.message}`));
+    child.once('error', (error) => end(`${command} could not be run: ${errorMessage(error)}`));
     child.once('exit', (code, signal) => end(code === 0 ? undefined : `${command} exited with ${signal ?? code}`));
   });
 }

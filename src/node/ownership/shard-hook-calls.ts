@@ -16,7 +16,7 @@ import { timersOf } from '../../api/timers-of.ts';
 import type { Timer, Timers } from '../../model/ports/timers.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { type AcquireCall, HookOverError, type ReleaseCall } from '../../model/ports/shard-hooks.ts';
-import { errorText } from '../../model/text/error-text.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /** The initial delay before a failed acquire hook is retried. It doubles up to the maximum. */
 const RETRY_MS = 1_000;
@@ -173,7 +173,7 @@ export class ShardHookCalls {
       },
       (error: unknown) => {
         this.#releases.delete(release);
-        this.#logger.log('error', 'release', { text: errorText(error), version });
+        this.#logger.log('error', 'release', { text: errorMessage(error), version });
         this.#node.releaseFailed(version, event);
       },
     );
@@ -307,7 +307,7 @@ export class ShardHookCalls {
       await this.#hooks.onAcquire?.({ epoch, isResumed, layout, shards, signal: acquisition.controller.signal });
     } catch (error) {
       if (!this.#acquisitions.has(acquisition)) return;
-      this.#logger.log('error', 'acquire', { text: errorText(error), epoch, shards: acquisition.shards.length });
+      this.#logger.log('error', 'acquire', { text: errorMessage(error), epoch, shards: acquisition.shards.length });
       const retry = timersOf(this.#node).after(backoffMs(acquisition.failures++, RETRY_MS, RETRY_MS_MAX), () => {
         this.#retries.delete(retry);
         this.#tryAcquire(acquisition);

@@ -245,7 +245,7 @@ export class CaFollower implements Disposable {
           `this node cannot read the cluster's users (${errorMessage(error)}), and may reject valid credentials: check ` +
           "that the cluster has a leader, and that this node has its --cluster-name and can reach the voters' Raft port",
       });
-    const text = `this node cannot take part in the CA rotation yet: ${String(error)}`;
+    const text = `this node cannot take part in the CA rotation yet: ${errorMessage(error)}`;
     const { renewal, security, logger } = this.#deps;
     // A rotation that has ended in the store continues on this node until it has dropped the previous CA.
     const trustsPreviousCa = renewal !== undefined && security.identity.material.authorities.length > 1;

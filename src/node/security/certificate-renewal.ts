@@ -15,6 +15,7 @@ import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { requestCertificateFromVoter } from './certificate-by-voter.ts';
 import { hostsOf, type NodeSecurity, ownCertificate } from './open-security.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
 const CHECK_INTERVAL_MS_MAX = 300_000;
@@ -105,7 +106,7 @@ export class CertificateRenewal implements Disposable {
       if (this.#stop.signal.aborted) return false;
       if (this.#addressAttempts !== undefined) this.#addressAttempts += 1;
       const { validTo } = new X509Certificate(security.identity.material.certificate);
-      const text = `this node's certificate expires on ${validTo} and cannot be renewed yet: ${String(error)}`;
+      const text = `this node's certificate expires on ${validTo} and cannot be renewed yet: ${errorMessage(error)}`;
       if (text !== this.#logged) logger.log('warn', 'security', { text });
       this.#logged = text;
       this.#schedule();

@@ -10,6 +10,7 @@ import type { TlsIdentity, TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_PLAIN } from '../../model/gossip/tags.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 const INTERVAL_MS = 2_000;
 const CHECKS_PER_INTERVAL = 5;
@@ -44,7 +45,7 @@ export function checkPeerCertificates({ handle, identity, logger }: PeerCertific
     for (const { name, address } of peers.filter((peer) => !checked.has(peer.name)).slice(0, CHECKS_PER_INTERVAL)) {
       checked.add(name);
       check(name, address).catch((error: unknown) =>
-        logger.log('warn', 'security', { text: `failed to check the certificate of ${name}: ${String(error)}` }),
+        logger.log('warn', 'security', { text: `failed to check the certificate of ${name}: ${errorMessage(error)}` }),
       );
     }
   }, INTERVAL_MS).unref();

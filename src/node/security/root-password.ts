@@ -7,6 +7,7 @@ import type { StoreAccess } from '../../api/store-access.ts';
 import { ROOT_PASSWORD_FILE } from '../../io/offline/root-password.ts';
 import { removeDurably } from '../../io/storage/durable-files.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 const ROOT = 'root';
 const RETRY_MS = 1_000;
@@ -25,7 +26,7 @@ export function applyPendingRootPassword(dataDir: string, deps: Dependencies): (
     applyPasswordFile(join(dataDir, ROOT_PASSWORD_FILE), deps).catch((error: unknown) => {
       if (isStopped) return;
       deps.logger.log('warn', 'security', {
-        text: `the new root password has not been applied yet: ${String(error)}`,
+        text: `the new root password has not been applied yet: ${errorMessage(error)}`,
       });
       timer = setTimeout(attempt, RETRY_MS).unref();
     });

@@ -17,6 +17,7 @@ import { formatEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_EP_MANAGEMENT } from '../../model/gossip/tags.ts';
 import type { NodeSecurity } from './open-security.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 const ROOT = 'root';
 const RETRY_MS = 1_000;
@@ -65,7 +66,7 @@ export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
       failures += 1;
       // An election or a stop interrupts one attempt, which needs no operator.
       logger.log(failures === 1 ? 'info' : 'warn', 'security', {
-        text: `the cluster is not secured yet: ${String(error)}`,
+        text: `the cluster is not secured yet: ${errorMessage(error)}`,
       });
       timer = setTimeout(check, RETRY_MS).unref();
     });

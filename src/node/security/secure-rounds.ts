@@ -19,6 +19,7 @@ import { describeMember } from '../../model/node/node-location.ts';
 import type { MemberView, NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_PLAIN, TAG_ROLE } from '../../model/gossip/tags.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /** The rounds, in order. */
 const ROUNDS: readonly PlainConnections[] = ['sent', 'accepted', 'refused'];
@@ -101,7 +102,7 @@ export class SecureRounds implements Securing, Disposable {
     try {
       if (this.#unsavedRound !== undefined) this.#save(this.#unsavedRound);
     } catch (error) {
-      const text = `could not save ${FILE}, so this node may accept plaintext after a restart: ${String(error)}`;
+      const text = `could not save ${FILE}, so this node may accept plaintext after a restart: ${errorMessage(error)}`;
       this.#options.logger.log('warn', 'security', { text });
     }
   }
@@ -154,7 +155,7 @@ export class SecureRounds implements Securing, Disposable {
         logger.log('info', 'security', { text });
       }
     } catch (error) {
-      logger.log('warn', 'security', { text: `the cluster is not secured yet: ${String(error)}` });
+      logger.log('warn', 'security', { text: `the cluster is not secured yet: ${errorMessage(error)}` });
       const delayMs = backoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX);
       setTimeout(() => void this.#enter(node, round, retries + 1), delayMs).unref();
       return;

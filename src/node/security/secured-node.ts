@@ -34,6 +34,7 @@ import { NodeRevocation } from './node-revocation.ts';
 import { securedDataMarker } from './secured-data.ts';
 import { hasSecuredMark } from '../../model/security/secured-mark.ts';
 import { RevocationList } from './revocation-list.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /** The interval at which the leader updates the revocation records. */
 const REVOCATION_CHECK_MS = 5_000;
@@ -150,7 +151,7 @@ export class SecuredNode implements AsyncDisposable {
       this.#announce();
       this.#followMark();
       revocation.update().catch((error: unknown) => {
-        this.#logger.log('warn', 'security', { text: `failed to update the revocation records: ${String(error)}` });
+        this.#logger.log('warn', 'security', { text: `failed to update the revocation records: ${errorMessage(error)}` });
       });
     }, REVOCATION_CHECK_MS).unref();
   }
@@ -269,7 +270,7 @@ export class SecuredNode implements AsyncDisposable {
       handle.setTags(certificateTags(material, validAt)).catch((error: unknown) => {
         if (error instanceof StoppedError) return;
         announced = undefined;
-        this.#logger.log('warn', 'security', { text: `failed to announce the new certificate: ${String(error)}` });
+        this.#logger.log('warn', 'security', { text: `failed to announce the new certificate: ${errorMessage(error)}` });
       });
     };
     this.identity.onChange(this.#announce);

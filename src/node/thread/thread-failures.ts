@@ -1,5 +1,6 @@
 /** Serializes errors for another thread, because a structured clone would lose their class and `code`. */
 import { FunkError } from '../../base/errors.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /** A serialized error. */
 export interface ThreadFailure {
@@ -25,14 +26,16 @@ export function toThreadFailure(error: unknown, depth = 0): ThreadFailure {
   if (!(error instanceof Error)) {
     return {
       name: 'Error',
-      message: String(error),
+      message: errorMessage(error),
       stack: undefined,
       isFunkError: false,
       fields: {},
       cause: undefined,
     };
   }
-  const { name, message, stack, cause } = error;
+  const { name, stack, cause } = error;
+  // Its members are not sent, and its own message is often empty.
+  const message = error instanceof AggregateError ? errorMessage(error) : error.message;
   const fields = Object.fromEntries(
     Object.entries(error).filter(([key, value]) => key !== 'cause' && key !== 'name' && isPlain(value)),
   );

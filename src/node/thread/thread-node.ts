@@ -7,7 +7,7 @@ import { InvalidArgumentError } from '../../base/arguments.ts';
 import { unreachable } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/node/reload-report.ts';
 import { ConfigError, type NodeConfig } from '../../config/node-config.ts';
-import { errorMessage, errorText } from '../../model/text/error-text.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { type NodeRunner, type NodeRunnerHooks, NodeThreadError, NotRunningError } from '../node-runner.ts';
 import type { ShardId } from '../../model/ids.ts';
 import type { ShardState } from '../../model/shards/shard-map.ts';
@@ -300,7 +300,7 @@ export class ThreadNode implements NodeRunner {
     };
     call(controller.signal).then(
       (states) => end(undefined, states),
-      (error: unknown) => end(errorText(error)),
+      (error: unknown) => end(errorMessage(error)),
     );
   }
 
@@ -317,7 +317,7 @@ export class ThreadNode implements NodeRunner {
       const entities = await this.#hooks.manageEntities?.(name, request, new AbortController().signal);
       this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(entities && { entities }) });
     } catch (error) {
-      this.#post({ kind: 'hookEnded', id, failure: errorText(error), states: [] });
+      this.#post({ kind: 'hookEnded', id, failure: errorMessage(error), states: [] });
     }
   }
 
@@ -331,7 +331,7 @@ export class ThreadNode implements NodeRunner {
       const report = await this.#hooks.onReloadRequested?.();
       this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(report && { report }) });
     } catch (error) {
-      this.#post({ kind: 'hookEnded', id, failure: errorText(error), states: [] });
+      this.#post({ kind: 'hookEnded', id, failure: errorMessage(error), states: [] });
     }
   }
 

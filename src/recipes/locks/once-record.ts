@@ -4,8 +4,8 @@
  */
 import { concatBytes } from '../../base/bytes.ts';
 import { decodeValue, encodeValue } from '../../api/value-codec.ts';
-import { describeError } from '../failure-reports.ts';
 import { decodeText, encodeText } from '../store/store.ts';
+import { errorMessage, STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
 
 const ENCODED_VALUE = 0xff;
 const NOT_STORED = 0xfe;
@@ -27,7 +27,7 @@ export function formatResult(result: unknown): Uint8Array {
 }
 
 export function formatProblem(error: unknown): Uint8Array {
-  return marked(NOT_STORED, describeError(error));
+  return marked(NOT_STORED, errorMessage(error, STORED_ERROR_CHARS_MAX));
 }
 
 export function parseOnceRecord(record: Uint8Array): OnceRecord {

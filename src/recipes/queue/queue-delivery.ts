@@ -4,7 +4,7 @@ import type { Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.t
 import { asideName, BACK_OFF } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { LostError, WorkFailedError } from '../errors.ts';
-import { describeError, type ErrorListener } from '../failure-reports.ts';
+import { type ErrorListener } from '../failure-reports.ts';
 import { isOutage } from '../store/outage-retry.ts';
 import { undoClaim } from './queue-claims.ts';
 import type { Seat } from './queue-isolation.ts';
@@ -16,6 +16,7 @@ import { delayAfterFailuresMs, itemDelayMs, type RetryOptions } from '../retry-p
 import type { Session } from '../session.ts';
 import { StopSignal } from '../stop-signal.ts';
 import { created, deleting, isLeaseNotFound, putting, unchanged } from '../store/store.ts';
+import { errorMessage, STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
 
 /**
  * The redelivery delay for an item that could not be moved to the list of failed items. It keeps the item from blocking
@@ -153,7 +154,7 @@ export class Delivery {
   fail(error?: unknown, { retry, retryDelayMs }: FailOptions = {}): Promise<void> {
     if (this.isInterrupted) return this.release();
     const options = { ...(retry !== undefined && { retry }), ...(retryDelayMs !== undefined && { retryDelayMs }) };
-    const text = error === undefined ? NOT_DONE : describeError(error) || 'the error has no message';
+    const text = error === undefined ? NOT_DONE : errorMessage(error, STORED_ERROR_CHARS_MAX) || 'the error has no message';
     this.#returning ??= this.#returnItem({ kind: 'failed', error: text, ...options });
     return this.#returning;
   }
@@ -165,7 +166,7 @@ export class Delivery {
 
   /** Fails the attempt of a job that is still running, and tells the job to stop. */
   abandon(error: Error): Promise<void> {
-    this.#returning ??= this.#returnItem({ kind: 'failed', error: describeError(error) });
+    this.#returning ??= this.#returnItem({ kind: 'failed', error: errorMessage(error, STORED_ERROR_CHARS_MAX) });
     this.#stop.abort(error);
     return this.#returning;
   }
@@ -269,7 +270,7 @@ export class Delivery {
     }
     const result = await this.#record(outcome).then(
       () => 'it was restored',
-      (problem: unknown) => `it could not be restored (${describeError(problem)})`,
+      (problem: unknown) => `it could not be restored (${errorMessage(problem, STORED_ERROR_CHARS_MAX)})`,
     );
     report(`it had been marked as done automatically, and ${result}: await each job, or use work() with concurrency`);
   }

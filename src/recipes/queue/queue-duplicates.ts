@@ -4,12 +4,12 @@ import { compareBytes } from '../../base/bytes.ts';
 import type { KeyValue, Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { IdInUseError } from '../errors.ts';
-import { describeError } from '../failure-reports.ts';
 import { decodeText, reading } from '../store/store.ts';
 import type { QueueSettings } from './queue-delivery.ts';
 import { parseTimerKey } from './queue-keys.ts';
 import type { NewItem } from './queue-producer.ts';
 import { findTimers } from './queue-removal.ts';
+import { errorMessage, STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
 
 /** Rejects unless the item that had the ID at the revision of the write does the work of `item`. */
 export async function checkDuplicate(
@@ -19,7 +19,7 @@ export async function checkDuplicate(
   revision: Revision,
 ): Promise<void> {
   const unknown = (error: unknown): never => {
-    throw new OutcomeUnknownError(`item ${id} may have been dropped as a duplicate: ${describeError(error)}`);
+    throw new OutcomeUnknownError(`item ${id} may have been dropped as a duplicate: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`);
   };
   const get = async (key: string): Promise<KeyValue | undefined> =>
     (await store.read(reading(key, { revision })).catch(unknown)).kvs[0];

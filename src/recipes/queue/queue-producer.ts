@@ -11,14 +11,14 @@ import { isUnusedId, type QueueKeys, queueKeys, timerKey } from './queue-keys.ts
 import { puttingItem } from './queue-log.ts';
 import { encodeText, firstIn, putting, reading } from '../store/store.ts';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, type Committed, type LaneWrite } from '../store/write-batches.ts';
-import { STORED_CHARS_MAX } from '../failure-reports.ts';
+import { STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
 
 /** The size that the due time of a large delayed item is padded to. It exceeds the size of the item's first log. */
 const PADDED_DUE_BYTES = 128;
 /** With a request limit of at least 256 KiB, a store accepts a smaller item with all that its life adds. */
 const RESERVING_ITEM_BYTES: number = 128 * 1024;
 /** The size of a dead letter's log. JSON takes up to six bytes for each character of the error. */
-const FAILURE_LOG_BYTES: number = 6 * STORED_CHARS_MAX + 100;
+const FAILURE_LOG_BYTES: number = 6 * STORED_ERROR_CHARS_MAX + 100;
 /** No later request for an item has more keys than this, and none of them takes more than this beyond the item's key. */
 const LATER_KEYS_MAX = 10;
 const KEY_OVERHEAD_BYTES = 64;

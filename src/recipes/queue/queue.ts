@@ -26,7 +26,7 @@ import type { Timer } from '../../model/ports/timers.ts';
 import type { QueueCounts } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { checkBacklog } from '../ordered-writes.ts';
-import { describeError, errorReporter } from '../failure-reports.ts';
+import { errorReporter } from '../failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from '../follow.ts';
 import { retryDuringOutage } from '../store/outage-retry.ts';
 import { type DeadLetter, listDeadLetters, removeDeadLetter, retryDeadLetter, setAside } from './dead-letters.ts';
@@ -43,6 +43,7 @@ import { SharedByName } from '../shared-by-name.ts';
 import { stallReporter } from '../stall-reports.ts';
 import { decodeText, reading } from '../store/store.ts';
 import { WAIT_OPTIONS, type WaitOptions } from '../waiting.ts';
+import { errorMessage, STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
 
 const ATTEMPTS = 10;
 const CONCURRENCY_MAX = 10_000;
@@ -199,7 +200,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { kvs } = await this.#context.store
       .read(reading(key, { revision, keysOnly: true }))
       .catch((error: unknown) => {
-        throw new OutcomeUnknownError(`item ${id} was either added or a duplicate: ${describeError(error)}`);
+        throw new OutcomeUnknownError(`item ${id} was either added or a duplicate: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`);
       });
     return { id, added: kvs[0]?.createRevision === revision };
   }

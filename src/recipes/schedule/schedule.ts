@@ -6,7 +6,7 @@ import type { Context } from '../context.ts';
 import type { CronTimes } from './cron.ts';
 import { Deployment, MISSED_MAX } from './deployment.ts';
 import { WorkFailedError } from '../errors.ts';
-import { describeError, type ErrorListener, errorReporter } from '../failure-reports.ts';
+import { type ErrorListener, errorReporter } from '../failure-reports.ts';
 import type { Hold, Term } from '../hold.ts';
 import { isNodeStarting, isOutage, pause } from '../store/outage-retry.ts';
 import { delayAfterFailuresMs, type RetryOptions } from '../retry-policy.ts';
@@ -18,6 +18,7 @@ import { stallReporter } from '../stall-reports.ts';
 import { StopSignal } from '../stop-signal.ts';
 import type { Timetable } from './timetable.ts';
 import { formatDuration } from '../../model/text/durations.ts';
+import { errorMessage, STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
 
 const STORE_RETRY_MS = 500;
 const CUT_OFF = 'was aborted by close(), and is not repeated: to let it finish, await schedule.close() first';
@@ -411,14 +412,14 @@ export class Schedule implements AsyncDisposable {
       if (!term.isAborted) {
         this.#report(error);
         const isLast = !isRequested && this.#maxAttempts > 1 && record.failures + 1 >= this.#maxAttempts;
-        if (isLast) this.#reportFailure(record, describeError(error));
-        return { state: 'failed', error: describeError(error), isFailure: true };
+        if (isLast) this.#reportFailure(record, errorMessage(error, STORED_ERROR_CHARS_MAX));
+        return { state: 'failed', error: errorMessage(error, STORED_ERROR_CHARS_MAX), isFailure: true };
       }
     } finally {
       this.#runningAt = undefined;
     }
     if (this.#isAborted) return stoppedBy(record);
-    const error = describeError(hold.signal.reason);
+    const error = errorMessage(hold.signal.reason, STORED_ERROR_CHARS_MAX);
     this.#reportFailure(record, error);
     return { state: 'aborted', error, isFailure: true };
   }

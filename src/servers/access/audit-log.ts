@@ -8,6 +8,7 @@ import type { Caller, Refusal } from '../../model/security/access.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { AuditRecord } from '../../api/access/access-control.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 const RECORDS_MAX = 1_000;
 /**
@@ -96,7 +97,7 @@ export class AuditLog {
       const lines = this.#pending.splice(0);
       const text = lines.map(({ time, fields }) => `${JSON.stringify({ time, ...fields })}\n`).join('');
       await appendFile(file, text, { mode: 0o600 }).catch((error: unknown) => {
-        logger.log('error', 'auditFailed', { file, error: String(error) });
+        logger.log('error', 'auditFailed', { file, error: errorMessage(error) });
         for (const { fields } of lines) logger.log('error', 'audit', fields);
       });
     }

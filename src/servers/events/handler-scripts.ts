@@ -13,6 +13,7 @@ import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import { inertValue, killShell } from '../../io/platform/shell.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 import { type PipedShellOptions, spawnPipedShell } from '../../io/platform/piped-shell.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /**
  * The maximum amount of output to keep. Only the end of longer output is kept. This corresponds to `maxBufSize` in
@@ -103,7 +104,7 @@ export class HandlerScripts {
     else if (event.event === 'query' && output.length > 0) {
       const outcome = await handle
         .gossip({ kind: 'respond', token: event.token, payload: output })
-        .catch((error: Error) => ({ kind: 'refused', reason: error.message }) as const);
+        .catch((error: Error) => ({ kind: 'refused', reason: errorMessage(error) }) as const);
       if (outcome.kind === 'refused')
         this.#warn(`failed to send the query response from handler ${spec.script}: ${outcome.reason}`);
     }

@@ -9,6 +9,7 @@ import { renameAsync } from '../../io/platform/files.ts';
 import type { HistoryKind, HistoryRecord } from '../../model/node/history.ts';
 import type { History } from '../../model/ports/history.ts';
 import { abbreviated } from '../../model/text/printed-text.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 /** The maximum size of each of the two files. It is enough for about 8,000 records. */
 const FILE_BYTES_MAX: number = 1 << 20;
@@ -134,7 +135,7 @@ export class HistoryFile implements History {
         this.#failure = '';
       } catch (error) {
         this.#records = [...batch, ...this.#records].slice(-IN_MEMORY_MAX);
-        const text = `failed to write the event history: ${String(error)}`;
+        const text = `failed to write the event history: ${errorMessage(error)}`;
         if (text !== this.#failure) this.#options.onFailure(text);
         this.#failure = text;
         break;

@@ -5,7 +5,7 @@ import { TAG_CLUSTER_ID, TAG_DATA_ID, TAG_ROLE, TAG_SERVICE_NAME, TAG_SET } from
 import type { RpcBody } from '../../wire/serf/rpc-response.ts';
 import type { RpcRequest } from '../../wire/serf/rpc-request.ts';
 import { agentStats } from './agent-stats.ts';
-import { errorText, RPC_ERRORS } from './errors.ts';
+import { responseError, RPC_ERRORS } from './errors.ts';
 import { rpcLogLevel } from './log-lines.ts';
 import type { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
@@ -75,7 +75,7 @@ export async function executeCommand(
       return {
         error: await streams
           .respond(request.body.ID, request.body.Payload)
-          .catch((error: unknown) => errorText(error, host)),
+          .catch((error: unknown) => responseError(error, host)),
       };
     case 'install-key':
       return await keys(host, 'install', request.body.Key);
@@ -111,7 +111,7 @@ async function sendGossipRequest(host: RpcHost, request: GossipRequest): Promise
     const outcome = await host.handle.gossip(request);
     return outcome.kind === 'refused' ? outcome.reason : '';
   } catch (error) {
-    return errorText(error, host);
+    return responseError(error, host);
   }
 }
 
@@ -129,7 +129,7 @@ async function join({ body }: RequestOf<'join'>, host: RpcHost): Promise<Command
       return { error: '', body: { kind: 'join', count } };
     }
   } catch (error) {
-    problems.push(`Failed to join: ${errorText(error, host)}`);
+    problems.push(`Failed to join: ${responseError(error, host)}`);
   }
   // A Serf agent formats multiple errors this way.
   const head = problems.length === 1 ? '1 error occurred:' : `${problems.length} errors occurred:`;
@@ -147,7 +147,7 @@ async function setTags({ body }: RequestOf<'tags'>, host: RpcHost): Promise<stri
     await host.handle.setTags(changes);
     return '';
   } catch (error) {
-    return errorText(error, host);
+    return responseError(error, host);
   }
 }
 
@@ -173,7 +173,7 @@ async function keys(host: RpcHost, operation: KeyOperation, key: string | undefi
     const result = { members, failures, responses, messages, keys: operation === 'list' ? outcome.keys : undefined };
     return { error: keysError(result), body: { kind: 'keys', result } };
   } catch (error) {
-    return { error: errorText(error, host), body: none };
+    return { error: responseError(error, host), body: none };
   }
 }
 
@@ -196,7 +196,7 @@ async function coordinate({ body }: RequestOf<'get-coordinate'>, host: RpcHost):
     const known = outcome.kind === 'coordinate' ? outcome.coordinate : undefined;
     return { error: '', body: { kind: 'coordinate', coordinate: known } };
   } catch (error) {
-    return { error: errorText(error, host), body: unknown };
+    return { error: responseError(error, host), body: unknown };
   }
 }
 

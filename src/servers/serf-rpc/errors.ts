@@ -21,7 +21,7 @@ export const RPC_ERRORS = {
  * Returns the error message for a response. Any error other than a `FunkError` is a bug, which is reported but not
  * shown to the client.
  */
-export function errorText(error: unknown, { reportFailure }: { readonly reportFailure: ReportFailure }): string {
+export function responseError(error: unknown, { reportFailure }: { readonly reportFailure: ReportFailure }): string {
   if (error instanceof FunkError) return error.message;
   reportFailure(error, 'a Serf RPC request');
   return "internal error; see this node's log";

@@ -7,7 +7,7 @@ import { type AgentEvent, MEMBER_EVENT_NAMES } from '../../model/gossip/agent-ev
 import type { GossipEvent, QueryParameters } from '../../model/gossip/gossip-request.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import { encodeRpcResponse, type RpcBody } from '../../wire/serf/rpc-response.ts';
-import { errorText, RPC_ERRORS } from './errors.ts';
+import { responseError, RPC_ERRORS } from './errors.ts';
 import type { RpcLogLevel } from './log-lines.ts';
 import type { ClientWriter, RecordSink } from './outlet.ts';
 import type { RpcHost } from './rpc-host.ts';
@@ -122,7 +122,7 @@ export class OpenStreams {
     const refused = await Promise.race([
       outcome.then(
         (result) => (result.kind === 'refused' ? result.reason : undefined),
-        (error: unknown) => errorText(error, this.#host),
+        (error: unknown) => responseError(error, this.#host),
       ),
       barrier.catch(() => undefined),
     ]);

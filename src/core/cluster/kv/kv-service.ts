@@ -548,7 +548,7 @@ function readRequest(request: KvRequest): ForwardedKvRequest | string {
     return read;
   } catch (error) {
     if (error instanceof InvariantError) throw error;
-    return error instanceof FunkError ? error.message : `failed to decode the request: ${String(error)}`;
+    return error instanceof FunkError ? error.message : `failed to decode the request: ${errorMessage(error)}`;
   }
 }
 

@@ -6,6 +6,7 @@ import type { ShardPlanReport } from '../../../model/shards/shard-plan.ts';
 import { runSlice, type SettingsProblem, SLICE_PAUSE_MS, type Sliced } from '../../sharding/sharding.ts';
 import { refusal, reply } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import { errorMessage } from '../../../model/text/error-text.ts';
 
 /** The maximum number of reports in progress. Further requests are rejected. */
 const REPORTS_MAX = 16;
@@ -46,6 +47,6 @@ function runContained(steps: ReportSteps, effects: ClusterEffect[]): ShardPlanRe
   } catch (error) {
     if (error instanceof InvariantError) throw error;
     effects.push({ kind: 'failure', entryPoint: 'other', operation: 'the request "planShards"', error });
-    return { problem: `the request "planShards" failed: ${String(error)}` };
+    return { problem: `the request "planShards" failed: ${errorMessage(error)}` };
   }
 }
