@@ -21,6 +21,7 @@ import { stallReporter } from './stall-reports.ts';
 import { type Caller, reading, type Store } from './store/store.ts';
 import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
 import { emitWarning } from '../io/process-warning.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 
 /** The largest range that `randomInt` supports. */
 const LEASE_IDS = 2 ** 48 - 1;
@@ -362,7 +363,7 @@ export class Context {
 
 function closedError(cause?: Error): CoordinationClosedError {
   const message = 'the Coordination instance was closed, or its node was stopped';
-  return new CoordinationClosedError(message, cause && { cause });
+  return new CoordinationClosedError(cause ? `${message}: ${errorMessage(cause)}` : message, cause && { cause });
 }
 
 function newLeaseId(): LeaseId {

@@ -15,6 +15,7 @@ import { pause } from './store/outage-retry.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
 import type { Session } from './session.ts';
 import { decodeText, encodeText, firstIn, getting, putting, reading, unchanged } from './store/store.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 
 /** The first attempt notifies the winner, and the second may still lose to the winner's last write. */
 const ATTEMPTS_PER_ROUND = 3;
@@ -174,7 +175,7 @@ export class CounterWriter {
     const why = 'an attempt got no response, and its result could not be read';
     const find = async (query: StoreQuery): Promise<KeyValue | undefined> => {
       const { kvs } = await this.#context.store.read(query).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(why, { cause });
+        throw new OutcomeUnknownError(`${why}: ${errorMessage(cause)}`, { cause });
       });
       return kvs.find(({ modRevision }) => modRevision === revision);
     };
