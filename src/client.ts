@@ -123,3 +123,4 @@ export {
 } from './routing/client/shard-fetch.ts';
 export { shardCalls, shardFetch } from './routing/client/shard-clients.ts';
 export { type OwnedShards, type OwnShardsHooks, ownShards } from './node/library/own-shards.ts';
+export type { GeneratorStream } from './api/stream.ts';

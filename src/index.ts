@@ -97,3 +97,4 @@ export {
   type ShardResumption,
   type ShardSet,
 } from './model/ports/shard-hooks.ts';
+export type { GeneratorStream, Stream } from './api/stream.ts';

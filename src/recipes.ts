@@ -47,3 +47,4 @@ export {
 } from './recipes/store/source.ts';
 export type { Transaction, TransactionOptions } from './recipes/transaction.ts';
 export type { WaitOptions } from './recipes/waiting.ts';
+export type { GeneratorStream } from './api/stream.ts';

@@ -112,7 +112,7 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   'multicast-dns': ['src/servers/discovery'],
   preact: ['src/servers/console/page'],
   'prom-client': ['src/servers/metrics'],
-  rxjs: ['src/servers/events', 'src/node', 'examples'],
+  rxjs: ['src/api', 'src/servers/events', 'examples'],
   commander: ['cmd', 'examples'],
   yaml: ['cmd'],
   pino: ['cmd'],

@@ -64,6 +64,7 @@ import { CallRefusedError, InvalidEndpointError } from './client-errors.ts';
 import type { Protos } from '../api/management/protos.ts';
 import { type CallableMethod, callUnary } from '../api/management/unary-call.ts';
 import { withDefaultCredentials } from './secret-credentials.ts';
+import { type GeneratorStream, generatorStream } from '../api/stream.ts';
 
 /** The default port of a management endpoint. */
 export const MANAGEMENT_PORT: number = 7948;
@@ -340,7 +341,11 @@ export class ManagementClient implements Disposable {
    * node stops. Changes that occur while the loop body is busy are merged. There is no timeout. Throws UnreachableError
    * if the node stops or the connection is lost.
    */
-  async *watch(options: WatchOptions = {}): AsyncGenerator<WatchChange, void, undefined> {
+  watch(options?: WatchOptions): GeneratorStream<WatchChange> {
+    return generatorStream((given) => this.#watch(given), options);
+  }
+
+  async *#watch(options: WatchOptions): AsyncGenerator<WatchChange, void, undefined> {
     const { deltas = false, since } = options;
     const request = {
       deltas,
@@ -390,13 +395,17 @@ export class ManagementClient implements Disposable {
    * iteration ends early if you exit the loop or the signal is aborted. Throws CallRefusedError if the query was not
    * sent.
    */
-  async *query(
+  query(
     request: ClusterQuery,
     options: {
       /** Aborts the iteration, which then throws the signal's reason. */
       readonly signal?: AbortSignal;
     } = {},
-  ): AsyncGenerator<QueryMessage, void, undefined> {
+  ): GeneratorStream<QueryMessage> {
+    return generatorStream((given) => this.#query(request, given), options);
+  }
+
+  async *#query(request: ClusterQuery, options: ManagementCallOptions): AsyncGenerator<QueryMessage, void, undefined> {
     for await (const message of this.#stream(this.#node.Query, toQueryRequest(request), options)) {
       const response = toQueryMessage(message);
       if (response !== undefined) yield response;

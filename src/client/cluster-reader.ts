@@ -39,6 +39,7 @@ import type { ShardMap } from '../model/shards/shard-map.ts';
 import { guardListener } from '../api/guarded-calls.ts';
 import { SystemRandom } from '../io/system-random.ts';
 import { defaultCredentials } from './secret-credentials.ts';
+import { type GeneratorStream, generatorStream } from '../api/stream.ts';
 
 /** The reader was closed, or its node stopped, while a call was waiting. */
 export class ReaderClosedError extends FunkError {
@@ -217,32 +218,32 @@ export class ClusterReader implements ClosableSource, AsyncDisposable {
   }
 
   /**
-   * Streams the cluster's state. Like the reader's other streams, this is an async iterator that yields the current
+   * Streams the cluster's state. Like the reader's other streams, it yields the current
    * value as soon as it is known, and then every change. Changes that occur while the loop body is running are merged
    * into one. A stream ends when the reader is closed, and throws the abort reason if its signal is aborted.
    */
-  clusterStates(options?: FollowOptions): AsyncGenerator<ClusterState, void, undefined> {
-    return clusterStates(this, options);
+  clusterStates(options?: FollowOptions): GeneratorStream<ClusterState> {
+    return generatorStream((given) => clusterStates(this, given), options);
   }
 
-  leaders(options?: FollowOptions): AsyncGenerator<NodeId | undefined, void, undefined> {
-    return distinctValues(this, (clusterState) => clusterState.leader, options);
+  leaders(options?: FollowOptions): GeneratorStream<NodeId | undefined> {
+    return generatorStream((given) => distinctValues(this, (clusterState) => clusterState.leader, given), options);
   }
 
-  memberLists(options?: FollowOptions): AsyncGenerator<readonly SeenMember[], void, undefined> {
-    return distinctValues(this, (clusterState) => clusterState.members, options);
+  memberLists(options?: FollowOptions): GeneratorStream<readonly SeenMember[]> {
+    return generatorStream((given) => distinctValues(this, (clusterState) => clusterState.members, given), options);
   }
 
-  shardMaps(options?: FollowOptions): AsyncGenerator<ShardMap | undefined, void, undefined> {
-    return distinctValues(this, (clusterState) => clusterState.shardMap, options);
+  shardMaps(options?: FollowOptions): GeneratorStream<ShardMap | undefined> {
+    return generatorStream((given) => distinctValues(this, (clusterState) => clusterState.shardMap, given), options);
   }
 
   /**
    * Yields every current endpoint as `added`, and then the differences from what it has yielded. An endpoint is removed
    * once its member has left or failed. A change in health is not reported: use `memberLists` and `endpointList`.
    */
-  endpointChanges(options?: EndpointFollowOptions): AsyncGenerator<EndpointChange, void, undefined> {
-    return endpointChanges(this, options);
+  endpointChanges(options?: EndpointFollowOptions): GeneratorStream<EndpointChange> {
+    return generatorStream((given) => endpointChanges(this, given), options);
   }
 
   /**

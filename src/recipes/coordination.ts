@@ -47,6 +47,7 @@ import { localProcessesFor, openStore, SOURCE, type StoreSource } from './store/
 import { type Transaction, transaction, type TransactionOptions } from './transaction.ts';
 import { WAIT_CHECKS, WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
 import { KV_REQUEST_BYTES_MAX } from '../model/kv/kv.ts';
+import { type GeneratorStream, generatorStream } from '../api/stream.ts';
 
 export interface CoordinationOptions {
   /** The prefix for all keys in the store. Processes that use the same namespace coordinate with each other. */
@@ -174,8 +175,8 @@ export class Coordination implements AsyncDisposable {
   }
 
   /** Yields the current leader, and then each new one. Yields undefined while there is no leader. */
-  leaders(name: string, options?: FollowOptions): AsyncGenerator<Leader | undefined, void, undefined> {
-    return leaders(this.#context, name, options);
+  leaders(name: string, options?: FollowOptions): GeneratorStream<Leader | undefined> {
+    return generatorStream((given) => leaders(this.#context, name, given), options);
   }
 
   /** Runs the service in one of the processes that call this method, until `stop` is called. */
@@ -225,18 +226,18 @@ export class Coordination implements AsyncDisposable {
   }
 
   /** Yields all instances of a service, oldest first, and yields them again after each change. */
-  track(service: string, options?: FollowOptions): AsyncGenerator<readonly KeyEntry[], void, undefined> {
-    return track(this.#context, service, options);
+  track(service: string, options?: FollowOptions): GeneratorStream<readonly KeyEntry[]> {
+    return generatorStream((given) => track(this.#context, service, given), options);
   }
 
   /** Reports whether the store is responding. Yields the current state, and then each change. */
-  health(options?: HealthOptions): AsyncGenerator<Health, void, undefined> {
-    return health(this.#context, options);
+  health(options?: HealthOptions): GeneratorStream<Health> {
+    return generatorStream((given) => health(this.#context, given), options);
   }
 
   /** Yields all keys that start with `prefix`, and then every change to them. `from` resumes an earlier observer. */
-  observe(prefix: string, options?: ObserveOptions): AsyncGenerator<ObservedChange, void, undefined> {
-    return observe(this.#context, this.#area(prefix), options);
+  observe(prefix: string, options?: ObserveOptions): GeneratorStream<ObservedChange> {
+    return generatorStream((given) => observe(this.#context, this.#area(prefix), given), options);
   }
 
   /** Resolves with a local copy of all keys that start with `prefix`. The copy is kept up to date. */

@@ -9,6 +9,7 @@ import { pullValues } from '../api/watch-iterator.ts';
 import type { KvEvent } from '../model/kv/kv.ts';
 import type { Context } from './context.ts';
 import { type Area, type KeyEntry, followBatches, FOLLOW_OPTIONS, type FollowOptions, nameOf } from './follow.ts';
+import { type GeneratorStream, generatorStream } from '../api/stream.ts';
 
 export class Mirror implements Disposable {
   static {
@@ -72,7 +73,11 @@ export class Mirror implements Disposable {
    * Yields all entries, and yields them again after each change. A transaction is one change. A slow consumer skips to
    * the latest state. The iteration ends when the mirror is closed.
    */
-  async *changes({ signal }: FollowOptions = {}): AsyncGenerator<readonly KeyEntry[], void, undefined> {
+  changes(options?: FollowOptions): GeneratorStream<readonly KeyEntry[]> {
+    return generatorStream((given) => this.#changes(given), options);
+  }
+
+  async *#changes({ signal }: FollowOptions): AsyncGenerator<readonly KeyEntry[], void, undefined> {
     let yieldedVersion = -1;
     const take = (): readonly KeyEntry[] | undefined => {
       if (yieldedVersion === this.#version) return undefined;

@@ -1,5 +1,6 @@
 /** The node's public API for applications. A `NodeRunner` runs the node, in this thread or in another one. */
-import type { Observable } from 'rxjs';
+import type { Stream } from '../../api/stream.ts';
+import { NodeEvents } from '../../servers/events/node-events.ts';
 import { checkCall, fields, isObject } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import type { ClusterReader } from '../../client/cluster-reader.ts';
@@ -115,6 +116,7 @@ export class FunkNode implements AsyncDisposable {
   readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(this.#withAdmission(tags)));
   /** The functions to call when `start` has succeeded. */
   readonly #startListeners: (() => void)[] = [];
+  readonly #events: NodeEvents = new NodeEvents(() => this.#runner?.handle);
   readonly #parts: OwnParts = new OwnParts();
   readonly #host: NodeHost = {
     parts: this.#parts.all,
@@ -165,7 +167,11 @@ export class FunkNode implements AsyncDisposable {
    * not be opened.
    */
   start(): Promise<void> {
-    this.#starting ??= this.#start();
+    this.#starting ??= this.#start().catch((error: unknown) => {
+      const exitCode = this.#stopping === undefined ? 1 : 0;
+      this.#events.onEvent({ kind: 'stopped', reason: errorMessage(error), exitCode });
+      throw error;
+    });
     return this.#starting;
   }
 
@@ -437,8 +443,8 @@ export class FunkNode implements AsyncDisposable {
     () => this.#ownerships,
   );
 
-  /** User events and queries. Its methods throw {@link NotRunningError} before `start`. */
-  readonly gossip: NodeGossip = new NodeGossip(() => this.handle);
+  /** User events and queries. Before `start`, you can listen for them, but other calls fail with {@link NotRunningError}. */
+  readonly gossip: NodeGossip = new NodeGossip(() => this.handle, this.#events);
 
   /**
    * The replicated key-value store, which has etcd's semantics and can be used from any node. Writes are retried until
@@ -452,12 +458,9 @@ export class FunkNode implements AsyncDisposable {
     () => true,
   );
 
-  /**
-   * The node's event streams. See `NodeStreams`.
-   * @throws {NotRunningError} before `start`.
-   */
+  /** The node's event streams, which you can subscribe to before `start`. */
   get streams(): NodeStreams {
-    this.#streams ??= nodeStreams(this.handle, (event) => this.#forApplication(event));
+    this.#streams ??= nodeStreams(this.#events, (event) => this.#forApplication(event));
     return this.#streams;
   }
 
@@ -480,9 +483,8 @@ export class FunkNode implements AsyncDisposable {
   /**
    * All events in order, as one typed union. The stream completes when the node stops. It is the same as
    * `streams.events`.
-   * @throws {NotRunningError} before `start`.
    */
-  get events(): Observable<NodeEvent> {
+  get events(): Stream<NodeEvent> {
     return this.streams.events;
   }
 
@@ -589,6 +591,7 @@ export class FunkNode implements AsyncDisposable {
         ownerships.onEvent(event);
         this.#warnings?.onEvent(event);
         this.#clusterLog?.onEvent(event);
+        this.#events.onEvent(event);
         // A listener may call `stop` because of this event.
         const isUnrequested = event.kind === 'stopped' && this.#stopping === undefined;
         const visible = this.#forApplication(event);
@@ -663,6 +666,7 @@ export class FunkNode implements AsyncDisposable {
       await runner?.stop();
     } finally {
       this.#parts.dispose();
+      this.#events.onEvent({ kind: 'stopped', reason: 'the node was stopped before it had started', exitCode: 0 });
     }
   }
 }

@@ -6,7 +6,8 @@ import { toOwnBytes } from '../../base/bytes.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import type { GossipEvent, NetworkCoordinate, QueryParameters } from '../../model/gossip/gossip-request.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
-import { eventFeed } from '../../servers/events/event-feed.ts';
+import { NodeEvents } from '../../servers/events/node-events.ts';
+import { type GeneratorStream, generatorStream } from '../../api/stream.ts';
 import { RefusedError } from '../../api/handle-errors.ts';
 import { type IncomingQuery, incomingQuery } from '../../servers/events/incoming-query.ts';
 import { queryParameters } from '../../api/node-requests.ts';
@@ -46,8 +47,10 @@ export class NodeGossip {
   }
 
   readonly #handle: () => NodeHandle;
+  readonly #events: NodeEvents;
 
-  constructor(handle: () => NodeHandle) {
+  constructor(handle: () => NodeHandle, events: NodeEvents = new NodeEvents(handle)) {
+    this.#events = events;
     this.#handle = handle;
   }
 
@@ -87,15 +90,15 @@ export class NodeGossip {
     name: string,
     payload: Uint8Array | string = '',
     { signal, ...parameters }: QueryOptions = {},
-  ): AsyncGenerator<QueryAnswer, QueryCounts, undefined> {
-    const options = signal === undefined ? {} : { signal };
-    return runQuery(this.#handle(), { ...parameters, name, payload: toOwnBytes(payload) }, options);
+  ): GeneratorStream<QueryAnswer, QueryCounts> {
+    const query = { ...parameters, name, payload: toOwnBytes(payload) };
+    return generatorStream((options: CallOptions) => runQuery(this.#handle(), query, options), signal && { signal });
   }
 
   /** Calls `listener` for every future user event. Returns a function that unsubscribes. */
   onEvent(listener: (event: UserEvent) => void): () => void {
     const guarded = guardListener('onEvent', listener);
-    return this.#handle().subscribe((event) => {
+    return this.#events.subscribe((event) => {
       const userEvent = userEventIn(event);
       if (userEvent !== undefined) guarded(userEvent);
     });
@@ -103,10 +106,9 @@ export class NodeGossip {
 
   /** Calls `listener` for every future query that is addressed to this node. Returns a function that unsubscribes. */
   onQuery(listener: (query: IncomingQuery) => void): () => void {
-    const handle = this.#handle();
     const guarded = guardListener('onQuery', listener);
-    return handle.subscribe((event) => {
-      const query = incomingQuery(event, handle);
+    return this.#events.subscribe((event) => {
+      const query = incomingQuery(event, this.#events.handle());
       if (query !== undefined) guarded(query);
     });
   }
@@ -116,16 +118,17 @@ export class NodeGossip {
    * and throws the abort reason if `signal` is aborted. Up to 10,000 events are buffered for a slow consumer, after
    * which the oldest are dropped.
    */
-  userEvents(options: CallOptions = {}): AsyncGenerator<UserEvent, void, undefined> {
-    return eventFeed(this.#handle, userEventIn, options);
+  userEvents(options: CallOptions = {}): GeneratorStream<UserEvent> {
+    return generatorStream((given) => this.#events.picked(userEventIn, given), options);
   }
 
   /**
    * Iterates over the queries that are addressed to this node, so that you can respond to them. It otherwise works like
    * {@link userEvents}.
    */
-  queries(options: CallOptions = {}): AsyncGenerator<IncomingQuery, void, undefined> {
-    return eventFeed(this.#handle, incomingQuery, options);
+  queries(options: CallOptions = {}): GeneratorStream<IncomingQuery> {
+    const pick = (event: NodeEvent): IncomingQuery | undefined => incomingQuery(event, this.#events.handle());
+    return generatorStream((given) => this.#events.picked(pick, given), options);
   }
 
   /**

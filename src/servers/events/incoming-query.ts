@@ -24,8 +24,8 @@ export interface IncomingQuery {
 }
 
 /** Converts a query event to an `IncomingQuery`. Returns undefined for other events. */
-export function incomingQuery(event: NodeEvent, handle: NodeHandle): IncomingQuery | undefined {
-  if (event.kind !== 'queryAsked') return undefined;
+export function incomingQuery(event: NodeEvent, handle: NodeHandle | undefined): IncomingQuery | undefined {
+  if (event.kind !== 'queryAsked' || handle === undefined) return undefined;
   const { token, name, payload, source, lamportTime, deadline } = event;
   const respond = async (response: Uint8Array | string): Promise<void> => {
     checkCall({ payload: textOrBytes }, response);

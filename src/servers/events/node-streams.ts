@@ -4,8 +4,7 @@
  * subscribers do not affect it. For up-to-date values, use `view` and `owns`. RxJS treats an exception in a subscriber
  * as an unhandled error, which terminates the process unless it is caught.
  */
-import { createRequire } from 'node:module';
-import type { Observable, ReplaySubject, Subject } from 'rxjs';
+import type { ReplaySubject, Subject } from 'rxjs';
 import {
   EndpointTable,
   toEndpointChange,
@@ -15,15 +14,17 @@ import {
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { NodeState } from '../../model/node/node-state.ts';
-import type { MemberView } from '../../model/node/node-view.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
 import type { ShardMap } from '../../model/shards/shard-map.ts';
 import { type IncomingQuery, incomingQuery } from './incoming-query.ts';
-import type { NodeHandle } from '../../api/node-handle.ts';
+import type { NodeEvents } from './node-events.ts';
+import { BUFFERED_MAX, loadRxjs, observableStream, type Stream } from '../../api/stream.ts';
 import { timersOf } from '../../api/timers-of.ts';
 
 /**
- * Hot streams that never emit an error, and complete when the node stops. Catch exceptions inside your subscribers,
- * because RxJS rethrows them as uncaught exceptions.
+ * Hot streams that never emit an error, and complete when the node stops or fails to start. Catch exceptions inside your
+ * subscribers, because RxJS rethrows them as uncaught exceptions. A slow `for await` loop skips to the latest shard map,
+ * members and endpoints. The other streams buffer 10,000 values for it.
  */
 export interface NodeStreams {
   /**
@@ -31,71 +32,59 @@ export interface NodeStreams {
    * since the last view that the application read. If more than 10,000 events are waiting for delivery, the oldest are
    * dropped.
    */
-  readonly events: Observable<NodeEvent>;
-  /** Emits the current state, and then every new state. */
-  readonly states: Observable<NodeState>;
+  readonly events: Stream<NodeEvent>;
+  /** Emits the current state, which is `Invalid` before `start`, and then every new state. */
+  readonly states: Stream<NodeState>;
   /**
    * Emits the current leader, and then every change of leader. The value is undefined while no leader is known. On a
    * non-member, use `openReader` for the leader and the shard map.
    */
-  readonly leaders: Observable<NodeId | undefined>;
+  readonly leaders: Stream<NodeId | undefined>;
   /** Emits the current shard map as soon as there is one, and then every new map. */
-  readonly shardMaps: Observable<ShardMap>;
+  readonly shardMaps: Stream<ShardMap>;
   /**
    * Emits the current members, sorted by name, and then a new list after each change. Changes that arrive together
    * produce a single list. A new `lastHeard` time or the brief status `leaving` does not count as a change.
    */
-  readonly members: Observable<readonly MemberView[]>;
+  readonly members: Stream<readonly MemberView[]>;
   /** Emits an `added` change for every current endpoint, and then every later change. */
-  readonly endpoints: Observable<EndpointChange>;
+  readonly endpoints: Stream<EndpointChange>;
   /** Emits each Serf user event at most once, including the events that this node sends. */
-  readonly userEvents: Observable<NodeEvent & { readonly kind: 'userEvent' }>;
+  readonly userEvents: Stream<NodeEvent & { readonly kind: 'userEvent' }>;
   /** Emits the Serf queries addressed to this node. Call `respond` to reply to one. */
-  readonly queries: Observable<IncomingQuery>;
+  readonly queries: Stream<IncomingQuery>;
   /** Completes all streams. They also complete when the node stops. */
   close(): void;
 }
 
-/**
- * The maximum number of undelivered events. When it is exceeded, the oldest are dropped. A single turn of the node's
- * loop produces only a handful.
- */
-const QUEUED_MAX = 10_000;
-
-/**
- * Loads RxJS lazily, when the first stream is needed. It consists of two hundred files, and loading it eagerly would
- * account for a tenth of the startup time.
- */
-function loadRxjs(): typeof import('rxjs') {
-  return createRequire(import.meta.url)('rxjs') as typeof import('rxjs');
-}
-
 /** `select` returns what `events` emits for an event, or undefined to omit it. */
 export function nodeStreams(
-  handle: NodeHandle,
+  source: NodeEvents,
   select: (event: NodeEvent) => NodeEvent | undefined = (event) => event,
 ): NodeStreams {
   const rxjs = loadRxjs();
-  const { concat, defer, filter, from, map, mergeMap } = rxjs;
-  const feed = new StreamFeed(handle, rxjs);
+  const { concat, defer, filter, from, map } = rxjs;
+  const feed = new StreamFeed(source, rxjs);
+  const picked = <T>(pick: (event: NodeEvent) => T | undefined): Stream<T> =>
+    observableStream(feed.events.pipe(map(pick), filter((value) => value !== undefined)));
+  // Reading the table and subscribing happen in the same tick, so no change is missed.
+  const endpoints = defer(() => concat(from(feed.endpointTable.present()), feed.endpoints));
   return {
-    events: feed.events.pipe(
-      map(select),
-      filter((event) => event !== undefined),
-    ),
-    states: feed.states.asObservable(),
-    leaders: feed.leaders.asObservable(),
-    shardMaps: feed.shardMaps.asObservable(),
-    members: feed.members.asObservable(),
-    // Reading the table and subscribing happen in the same tick, so no change is missed.
-    endpoints: defer(() => concat(from(feed.endpointTable.present()), feed.endpoints)),
-    userEvents: feed.events.pipe(mergeMap((event) => (event.kind === 'userEvent' ? [event] : []))),
-    queries: feed.events.pipe(
-      mergeMap((event) => {
-        const query = incomingQuery(event, handle);
-        return query === undefined ? [] : [query];
-      }),
-    ),
+    events: picked(select),
+    states: observableStream(feed.states.asObservable()),
+    leaders: observableStream(feed.leaders.asObservable()),
+    shardMaps: observableStream(feed.shardMaps.asObservable(), 1),
+    members: observableStream(feed.members.asObservable(), 1),
+    endpoints: Object.assign(endpoints, {
+      // A dropped change would leave the reader with a wrong list, so it gets the differences from what it has read.
+      async *[Symbol.asyncIterator](): AsyncGenerator<EndpointChange> {
+        const yielded = new EndpointTable([]);
+        for await (const _change of observableStream(endpoints.pipe(map(() => true)), 1))
+          yield* yielded.replace(feed.endpointTable.present());
+      },
+    }),
+    userEvents: picked((event) => (event.kind === 'userEvent' ? event : undefined)),
+    queries: picked((event) => incomingQuery(event, source.handle())),
     close: () => feed.close(),
   };
 }
@@ -108,7 +97,7 @@ class StreamFeed {
   readonly members: ReplaySubject<readonly MemberView[]>;
   readonly endpoints: Subject<EndpointChange>;
   readonly endpointTable: EndpointTable;
-  readonly #handle: NodeHandle;
+  readonly #source: NodeEvents;
   readonly #unsubscribe: () => void;
   /** The events that the initial view does not reflect. Any other event would take a stream back to an older value. */
   readonly #newerThanView: WeakSet<NodeEvent> = new WeakSet();
@@ -121,19 +110,19 @@ class StreamFeed {
   #leader: NodeId | undefined;
   #shardMap: ShardMap | undefined;
 
-  constructor(handle: NodeHandle, { ReplaySubject, Subject }: ReturnType<typeof loadRxjs>) {
+  constructor(source: NodeEvents, { ReplaySubject, Subject }: ReturnType<typeof loadRxjs>) {
     this.events = new Subject();
     this.states = new ReplaySubject(1);
     this.leaders = new ReplaySubject(1);
     this.shardMaps = new ReplaySubject(1);
     this.members = new ReplaySubject(1);
     this.endpoints = new Subject();
-    this.#handle = handle;
+    this.#source = source;
     // A node in its own thread keeps running, and a subscription starts after the latest view. Subscribing first keeps
     // the events between the application's last view and this one.
-    const unsubscribe = handle.subscribe((event) => this.#enqueue(event));
-    const view = handle.view();
-    const unsubscribeFromNewer = handle.subscribe((event) => this.#newerThanView.add(event));
+    const unsubscribe = source.subscribe((event) => this.#enqueue(event));
+    const view = this.#view();
+    const unsubscribeFromNewer = source.subscribe((event) => this.#newerThanView.add(event));
     this.#unsubscribe = () => {
       unsubscribe();
       unsubscribeFromNewer();
@@ -157,15 +146,19 @@ class StreamFeed {
     }
   }
 
+  #view(): Pick<NodeView, 'state' | 'leader' | 'shardMap' | 'members'> {
+    return this.#source.handle()?.view() ?? { state: 'Invalid', leader: undefined, shardMap: undefined, members: [] };
+  }
+
   #enqueue(event: NodeEvent): void {
     this.#queue.push(event);
-    if (this.#queue.length > QUEUED_MAX) {
+    if (this.#queue.length > BUFFERED_MAX) {
       this.#queue.shift();
       this.#lost = true;
     }
     if (this.#scheduled) return;
     this.#scheduled = true;
-    timersOf(this.#handle).soon(() => this.#deliver());
+    timersOf(this.#source.handle()).soon(() => this.#deliver());
   }
 
   #deliver(): void {
@@ -192,7 +185,7 @@ class StreamFeed {
   /** Publishes the current values after events have been dropped. */
   #catchUp(): void {
     this.#lost = false;
-    const view = this.#handle.view();
+    const view = this.#view();
     this.#publishState(view.state);
     this.#publishLeader(view.leader);
     this.#publishShardMap(view.shardMap);
@@ -246,7 +239,7 @@ class StreamFeed {
    * list.
    */
   #publishMembers(changed: boolean): void {
-    if (changed && !this.#closed) this.members.next(this.#handle.view().members);
+    if (changed && !this.#closed) this.members.next(this.#view().members);
   }
 }
 

@@ -7,6 +7,7 @@ import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import { NodeGossip } from '../../../src/node/library/node-gossip.ts';
 import { RefusedError } from '../../../src/api/handle-errors.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { NodeEvents } from '../../../src/servers/events/node-events.ts';
 
 const STOPPED: NodeEvent = { kind: 'stopped', reason: 'asked to', exitCode: 0 };
 
@@ -42,7 +43,7 @@ describe('async iterators of user events and queries', () => {
     for (const feed of [...taken, gossip.queries()])
       assert.deepEqual(await feed.next(), { done: true, value: undefined });
     const ended = new Promise<void>((complete) => {
-      nodeStreams(handle).queries.subscribe({ complete });
+      nodeStreams(new NodeEvents(() => handle)).queries.subscribe({ complete });
     });
     await ended;
     assert.equal(handle.listenerCount, 0);
@@ -96,7 +97,7 @@ describe('async iterators of user events and queries', () => {
 describe('RxJS streams of user events and queries', () => {
   it('each emit only their own kind, and both complete when the node stops', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    const streams = nodeStreams(handle);
+    const streams = nodeStreams(new NodeEvents(() => handle));
     const seen: string[] = [];
     streams.userEvents.subscribe({ next: ({ name }) => seen.push(name), complete: () => seen.push('no more events') });
     streams.queries.subscribe({

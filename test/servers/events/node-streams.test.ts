@@ -6,6 +6,7 @@ import { nodeStreams } from '../../../src/servers/events/node-streams.ts';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
 import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
+import { NodeEvents } from '../../../src/servers/events/node-events.ts';
 
 interface Seen<T> {
   readonly values: T[];
@@ -33,7 +34,7 @@ function endpointEvent(change: 'added' | 'changed' | 'removed', port: number): N
 describe('the public streams of a node', () => {
   it('deliver events in order, after the turn that produced them', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    const seen = watch(nodeStreams(handle).events);
+    const seen = watch(nodeStreams(new NodeEvents(() => handle)).events);
     handle.emit({ kind: 'leaseGained' });
     handle.emit({ kind: 'leaseLost' });
     assert.deepEqual(seen.values, []);
@@ -43,7 +44,7 @@ describe('the public streams of a node', () => {
 
   it('replay the state, leader, shard map and members to late subscribers', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2', state: 'Voting' }));
-    const streams = nodeStreams(handle);
+    const streams = nodeStreams(new NodeEvents(() => handle));
     handle.enter('Operational');
     handle.emit({ kind: 'leaderLost', leader: 'n2' as NodeId, term: TERM });
     handle.emit({ kind: 'leaderChanged', leader: 'n3' as NodeId, term: TERM });
@@ -58,7 +59,7 @@ describe('the public streams of a node', () => {
 
   it('emit each leader once, even if the node repeats it, and emit undefined when the leader is lost', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }));
-    const leaders = watch(nodeStreams(handle).leaders);
+    const leaders = watch(nodeStreams(new NodeEvents(() => handle)).leaders);
     handle.emit({ kind: 'leaderChanged', leader: 'n2' as NodeId, term: TERM });
     handle.emit({ kind: 'leaderLost', leader: 'n2' as NodeId, term: TERM });
     await turn();
@@ -68,7 +69,7 @@ describe('the public streams of a node', () => {
   it('emit the existing endpoints and then each change, without duplicates', async () => {
     const view = fakeView({ id: 'n1', members: [{ name: 'n1' }, { name: 'n2', tags: { 'ep.demo': '10.0.0.2:80' } }] });
     const handle = new FakeNodeHandle(view);
-    const streams = nodeStreams(handle);
+    const streams = nodeStreams(new NodeEvents(() => handle));
     const early = watch(streams.endpoints);
     const demo = (): string[] =>
       early.values
@@ -86,13 +87,13 @@ describe('the public streams of a node', () => {
 
   it('omit the endpoints of a failed member for a new subscriber', () => {
     const view = fakeView({ id: 'n1', members: [{ name: 'n1' }, { name: 'n2', status: 'failed' }] });
-    const seen = watch(nodeStreams(new FakeNodeHandle(view)).endpoints);
+    const seen = watch(nodeStreams(new NodeEvents(() => new FakeNodeHandle(view))).endpoints);
     assert.deepEqual([...new Set(seen.values.map(({ node }) => node))], ['n1']);
   });
 
   it('emit one member list when a thousand members join in one turn', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    const lists = watch(nodeStreams(handle).members);
+    const lists = watch(nodeStreams(new NodeEvents(() => handle)).members);
     const member = fakeMember({ name: 'n4' });
     handle.change({ members: [...handle.view().members, member] });
     for (let i = 0; i < 1_000; i++) handle.emit({ kind: 'memberJoined', member });
@@ -103,7 +104,7 @@ describe('the public streams of a node', () => {
 
   it('complete after the last event when the node stops, even for late subscribers', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    const streams = nodeStreams(handle);
+    const streams = nodeStreams(new NodeEvents(() => handle));
     const all = [
       streams.events,
       streams.states,
@@ -124,7 +125,7 @@ describe('the public streams of a node', () => {
 
   it('do not let a slow subscriber block others, and allow subscribers to call the node', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    const streams = nodeStreams(handle);
+    const streams = nodeStreams(new NodeEvents(() => handle));
     streams.events.pipe(concatMap(() => NEVER)).subscribe();
     const inner: string[] = [];
     streams.states.subscribe((state) => {
@@ -145,7 +146,7 @@ describe('the public streams of a node', () => {
 
   it('drop the oldest events when the queue overflows, but still replay the latest values', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }));
-    const streams = nodeStreams(handle);
+    const streams = nodeStreams(new NodeEvents(() => handle));
     const seen = watch(streams.events);
     const endpoints = watch(streams.endpoints);
     const before = endpoints.values.length;
