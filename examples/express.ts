@@ -8,8 +8,6 @@ import express from 'express';
 import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter } from 'funknode/routing';
 
-/** In production, longer than a load balancer takes to remove this server, and than an idle connection stays open. */
-const DRAIN_MS = process.env['NODE_ENV'] === 'production' ? 10_000 : 0;
 const port = Number(process.env['PORT'] ?? 8080);
 const node = new FunkNode({
   clusterName: 'express',
@@ -36,7 +34,7 @@ const router = new ShardRouter(node, { service: 'users' });
 const routing = new HttpRouting(router);
 const server = createServer(routing.handler(shardOf, (request, response) => app(request, response)));
 
-process.once('SIGTERM', () => void routing.shutDown(server, { drainMs: DRAIN_MS }));
+process.once('SIGTERM', () => void routing.shutDown(server));
 process.once('SIGINT', () => void routing.shutDown(server, { drainMs: 0 }));
 await once(server.listen(port, node.config.interface.address), 'listening');
 await node.setEndpoint('users', { port });

@@ -5,10 +5,8 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import Fastify from 'fastify';
 import { FunkNode } from 'funknode';
-import { HttpRouting, ShardRouter } from 'funknode/routing';
+import { HttpRouting, ShardRouter, type ShutDownOptions } from 'funknode/routing';
 
-/** In production, longer than a load balancer takes to remove this server, and than an idle connection stays open. */
-const DRAIN_MS = process.env['NODE_ENV'] === 'production' ? 10_000 : 0;
 const port = Number(process.env['PORT'] ?? 8080);
 const node = new FunkNode({
   clusterName: 'fastify',
@@ -37,13 +35,13 @@ app.post<{ Params: { id: string } }>('/users/:id/visits', (request) => ({
   servedBy: node.id,
 }));
 
-async function shutDown(drainMs: number): Promise<void> {
-  await routing.shutDown(app.server, { drainMs });
+async function shutDown(options?: ShutDownOptions): Promise<void> {
+  await routing.shutDown(app.server, options);
   await app.close();
 }
 
-process.once('SIGTERM', () => void shutDown(DRAIN_MS));
-process.once('SIGINT', () => void shutDown(0));
+process.once('SIGTERM', () => void shutDown());
+process.once('SIGINT', () => void shutDown({ drainMs: 0 }));
 await app.listen({ host: node.config.interface.address, port });
 await node.setEndpoint('users', { port });
 console.log(`listening on port ${port}`);

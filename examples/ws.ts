@@ -10,8 +10,6 @@ import { HttpRouting, ShardRouter } from 'funknode/routing';
 import { type WebSocket, WebSocketServer } from 'ws';
 
 const SERVICE_RESTART = 1012;
-/** In production, longer than a load balancer takes to remove this server. */
-const DRAIN_MS = process.env['NODE_ENV'] === 'production' ? 10_000 : 0;
 const port = Number(process.env['PORT'] ?? 8080);
 const node = new FunkNode({
   clusterName: 'ws',
@@ -53,7 +51,7 @@ server.on(
   ),
 );
 
-process.once('SIGTERM', () => void routing.shutDown(server, { drainMs: DRAIN_MS }));
+process.once('SIGTERM', () => void routing.shutDown(server));
 process.once('SIGINT', () => void routing.shutDown(server, { drainMs: 0 }));
 await once(server.listen(port, node.config.interface.address), 'listening');
 await node.setEndpoint('rooms', { port });

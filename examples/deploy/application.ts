@@ -8,8 +8,6 @@ import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter } from 'funknode/routing';
 
 const PORT = 8080;
-/** Longer than Kubernetes takes to remove a pod from its Service, and than an idle connection stays open (5 to 6 s). */
-const DRAIN_MS = 10_000;
 
 // As PID 1 in its container, the process would ignore a signal that has no handler yet.
 const stopRequested = once(process, 'SIGTERM');
@@ -42,4 +40,4 @@ const server = createServer(
 await once(server.listen(PORT), 'listening');
 await node.setEndpoint('users', { port: PORT });
 await stopRequested;
-await routing.shutDown(server, { drainMs: DRAIN_MS });
+await routing.shutDown(server);

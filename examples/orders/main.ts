@@ -12,8 +12,8 @@ import { openShop } from './shop.ts';
 
 const {
   PORT = '8080',
-  // Behind a load balancer, set this to more than the time that it takes to remove a server, such as 10000.
-  DRAIN_MS = '0',
+  // How long the server keeps serving after a signal. In development, 0 stops it at once.
+  DRAIN_MS = '10000',
   REPORT_SCHEDULE = '0 3 * * *',
   // The node's options as JSON, such as `join`, `dataDir` and `token`. On several machines, set `minVoters` to 3.
   NODE_SETTINGS = '{ "zeroconf": true, "interface": "127.0.0.1" }',

@@ -156,7 +156,7 @@ describe('routing.shutDown', () => {
     await assert.rejects(withHandle.shutDown(server, { drainMs: 0 }), /create it with the FunkNode itself/);
     const routing = new HttpRouting(new ShardRouter(node, { service: 'shop' }));
     await assert.rejects(routing.shutDown({ server } as never, { drainMs: 0 }), /such as Fastify's app\.server/);
-    await assert.rejects(routing.shutDown(server, {} as never), /drainMs/);
+    await assert.rejects(routing.shutDown(server, { drainMs: -1 }), /drainMs/);
     await Promise.all([routing.shutDown(server, { drainMs: 600_000 }), routing.shutDown(server, { drainMs: 600_000 })]);
     assert.equal(node.state, 'Stopping');
   });

@@ -217,7 +217,7 @@ export class HttpRouting implements Disposable {
    * 3. Requests in progress get `graceMs` to respond, and then `node.stop()` is called.
    * 4. The server closes. After another `graceMs`, it drops the connections that are still open.
    */
-  shutDown(server: Server, options: ShutDownOptions): Promise<void> {
+  shutDown(server: Server, options: ShutDownOptions = {}): Promise<void> {
     return this.#shutdown.run(server, options);
   }
 

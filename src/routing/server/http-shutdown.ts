@@ -10,10 +10,10 @@ import type { RoutedNode, ShardRouter } from './shard-router.ts';
 
 export interface ShutDownOptions {
   /**
-   * How long the server keeps serving before the node stops, in milliseconds. It must be longer than the load balancer
-   * takes to remove the server, and than the server's `keepAliveTimeout`. Without a load balancer, use 0.
+   * How long the server keeps serving before the node stops, in milliseconds. In that time, load balancers remove the
+   * server, and clients close their idle connections to it. A shorter time can fail requests. Default: 10,000.
    */
-  readonly drainMs: number;
+  readonly drainMs?: number;
   /**
    * How long requests in progress may take to respond before the node stops, and to finish before their connections
    * are closed, in milliseconds. Default: 5,000.
@@ -25,6 +25,11 @@ interface StoppableNode extends RoutedNode {
   stop(): Promise<void>;
 }
 
+/**
+ * A request fails if its client sends it on an idle connection just as the server closes that. Node.js keeps an idle
+ * connection for 6 s, and Kubernetes takes a few seconds to remove a pod from its Service.
+ */
+const DRAIN_MS = 10_000;
 const GRACE_MS = 5_000;
 /** The time for a WebSocket's closing handshake, which its handler starts when the ownership ends. */
 const UPGRADED_GRACE_MS = 500;
@@ -69,7 +74,7 @@ export class HttpShutdown {
     return shutdown;
   }
 
-  async #run(server: Server, { drainMs, graceMs = GRACE_MS }: ShutDownOptions): Promise<void> {
+  async #run(server: Server, { drainMs = DRAIN_MS, graceMs = GRACE_MS }: ShutDownOptions): Promise<void> {
     const node = this.#router.node as StoppableNode;
     const parts = findHost(node)?.parts;
     if (parts === undefined)
