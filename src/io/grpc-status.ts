@@ -8,8 +8,9 @@ import { errorMessage } from '../model/text/error-text.ts';
  */
 export function statusOf(error: unknown): StatusObject {
   const { code, details, metadata = new Metadata() } = (error ?? {}) as Partial<StatusObject>;
-  if (typeof code === 'number' && typeof details === 'string') return { code, details, metadata };
-  return { code: status.UNAVAILABLE, details: errorMessage(error), metadata };
+  if (typeof code === 'number' && typeof details === 'string')
+    return { code, details: withoutResolutionNote(details), metadata };
+  return { code: status.UNAVAILABLE, details: withoutResolutionNote(errorMessage(error)), metadata };
 }
 
 /**
@@ -19,4 +20,9 @@ export function statusOf(error: unknown): StatusObject {
 export function wasReset({ code, details }: Pick<StatusObject, 'code' | 'details'>): boolean {
   if (code === status.CANCELLED) return details === 'Call cancelled';
   return code === status.INTERNAL && details.startsWith('Received RST_STREAM');
+}
+
+/** grpc-js ends the details of a failed connection with a note from its resolver, which is usually empty. */
+function withoutResolutionNote(details: string): string {
+  return details.replace(/\.? Resolution note: ?$/, '');
 }

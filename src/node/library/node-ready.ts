@@ -59,7 +59,9 @@ export async function whenReady(
       warnLater(waitedMs + delayMs);
       // If the node does not report that it is blocked, it may just be slow, so skip the first warning.
       if (waitedMs === 0 && handle?.view().waiting === undefined) return;
-      warn(`ready() has been waiting for ${formatExactDuration(waitedMs + delayMs)}: ${describeWait(handle)}`);
+      const reason = describeWait(handle, isResumeDue);
+      if (reason !== undefined)
+        warn(`ready() has been waiting for ${formatExactDuration(waitedMs + delayMs)}: ${reason}`);
     }, delayMs);
   };
   warnLater(0);
@@ -67,8 +69,16 @@ export async function whenReady(
     await new Promise<void>((resolve, reject) => {
       onAbort = () => reject(signal?.reason as Error);
       signal?.addEventListener('abort', onAbort);
-      const onLate = (): void =>
-        reject(new NotReadyError(`not ready after ${formatExactDuration(timeoutMs ?? 0)}: ${describeWait(handle)}`));
+      const onLate = (): void => {
+        const reason = describeWait(handle, isResumeDue);
+        // The node can have become ready since the last poll.
+        if (reason === undefined) check(handle as NodeHandle);
+        reject(
+          new NotReadyError(
+            `not ready after ${formatExactDuration(timeoutMs ?? 0)}: ${reason ?? 'its state keeps changing'}`,
+          ),
+        );
+      };
       if (timeoutMs !== undefined) limit = setTimeout(onLate, timeoutMs);
       const check = (node: NodeHandle): void => {
         pollTimer?.cancel();
@@ -111,17 +121,32 @@ function hasStoppedServing(node: NodeHandle, { id, boot, shardMap }: NodeView): 
   return ownerOf.includes(self) && !ownerOf.some(isServed);
 }
 
-function describeWait(handle: NodeHandle | undefined): string {
+/** Returns undefined if the node is ready. */
+function describeWait(handle: NodeHandle | undefined, isResumeDue: () => boolean): string | undefined {
   if (handle === undefined) return 'it is still starting';
   const view = handle.view();
   const { state, waiting, leader } = view;
-  if (waiting !== undefined) return `the node is ${state}; ${waiting.advice}`;
   if (state === 'Operational') {
     const { shardsLoading } = handle.stats().sharding;
     if (shardsLoading > 0) return `onAcquire has not completed for ${shardsLoading} of this node's shards`;
     if (hasStoppedServing(handle, view)) return "the node's lease has expired";
-    return 'the node became Operational just now';
+    return isResumeDue() ? "onResume has not been called yet for this node's shards" : undefined;
   }
-  if (state === 'Joining') return 'the node is Joining and is looking for other nodes in its cluster';
-  return `the node is ${state}; ${leader === undefined ? 'its cluster has no leader' : 'shards are being assigned to their owners'}`;
+  if (waiting !== undefined) return `the node is ${state}; ${waiting.advice}`;
+  switch (state) {
+    case 'Joining':
+      return leader === undefined
+        ? 'the node is Joining and is looking for other nodes in its cluster'
+        : 'the node has found its cluster, and is waiting for its first shards';
+    case 'Voting':
+      return leader === undefined
+        ? 'the cluster has no leader'
+        : `the leader ${leader} has not renewed this node's lease`;
+    case 'Resharding':
+      return 'shards are being assigned to their owners';
+    case 'Draining':
+      return 'the node is drained or stopping, so it takes no shards';
+    default:
+      return `the node is ${state}`;
+  }
 }

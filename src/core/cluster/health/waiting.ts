@@ -318,8 +318,8 @@ function initialNodesAdvice({ self, initialNodes, aliveOthers }: NodeStateInput)
 function expectedAdvice({ self, expect, isZeroconf, aliveOthers }: NodeStateInput): string {
   const here = [nodeIdOf(self), ...aliveOthers().map(({ node }) => node)].sort();
   const missing = expect - here.length;
+  if (missing <= 0) return `enough nodes are present (${here.join(', ')}), and one of them will create the cluster`;
   const present = `${here.length} of ${expect} expected nodes are present (${here.join(', ')})`;
-  if (missing <= 0) return `${present}, and one of them will create the cluster`;
   const more = missing === 1 ? 'one more node is needed' : `${missing} more nodes are needed`;
   if (!isZeroconf) return `${more}: ${present}; start the others, or check their --join and --cluster-name`;
   const found = here.length === 1 ? `this node has found no other, and ${expect} are expected` : present;
