@@ -103,7 +103,9 @@ describe('a request to several etcd members', () => {
     const throwError = (): never => assert.fail('closed');
     members.call<EtcdFailure>({ hedgeMs: 0, limitMs: 60_000 }, throwError, (answer) => answers.push(answer));
     await sleep(5);
-    assert.deepEqual(answers, [{ ...FAILURE, reason: `${etcd.url}: closed; ${etcd.url}: closed` }]);
+    assert.deepEqual(answers, [
+      { ...FAILURE, reason: `${etcd.url}: closed (ERR_ASSERTION); ${etcd.url}: closed (ERR_ASSERTION)` },
+    ]);
   });
 
   it('is rejected with a clear error if its token has a line break', () => {

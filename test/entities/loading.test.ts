@@ -67,7 +67,7 @@ describe('an alarm that onActivate sets', () => {
     await app.get(Flaky, 'a').set(0);
     await cluster.advance(200);
     assert.equal(await app.get(Flaky, 'a').rings(), 0);
-    assert.equal((await app.failingAlarms())[0]?.alarmError, "{ reason: 'not yet' }");
+    assert.equal((await app.failingAlarms())[0]?.alarmError, '{ reason: "not yet" }');
     await cluster.advance(1_500);
     assert.equal(await app.get(Flaky, 'a').rings(), 1);
     assert.notEqual((await app.inspect(Flaky, 'a'))?.alarm, undefined);

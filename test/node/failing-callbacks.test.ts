@@ -29,7 +29,7 @@ describe('an embedded node', { timeout: 120_000 }, () => {
       await using node = new FunkNode({ ...OPTIONS, inMemory: true, thread }, { logger, onAcquire });
       await node.start();
       await node.ready();
-      assert.match(String(errors[0]), /cannot be converted to text/);
+      assert.equal(errors[0], '{}');
     });
 
   it('emits a warning if onLost throws or rejects', async (t) => {

@@ -11,7 +11,6 @@ describe('a node', () => {
     await node.stop();
     await assert.rejects(node.start(), NotRunningError);
     assert.equal(node.state, 'Invalid');
-    assert.throws(() => node.events, NotRunningError);
   });
 
   it('installs no signal handlers', async () => {

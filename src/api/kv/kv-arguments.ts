@@ -42,9 +42,7 @@ export type KvBytes = string | Uint8Array;
 
 /** Selects a single key, all keys that start with `prefix`, or all keys from `key` (inclusive) to `end` (exclusive). */
 export type KvKeyRange =
-  | { readonly key: KvBytes }
-  | { readonly prefix: KvBytes }
-  | { readonly key: KvBytes; readonly end: KvBytes };
+  { readonly key: KvBytes } | { readonly prefix: KvBytes } | { readonly key: KvBytes; readonly end: KvBytes };
 
 /** A single key, or a range of keys. */
 export type KvKeys = KvBytes | KvKeyRange;
@@ -211,7 +209,8 @@ export function toKeyRange(wanted: KvKeys): KeyRange {
   const range = typeof wanted === 'string' || wanted instanceof Uint8Array ? { key: wanted } : wanted;
   for (const bound of boundsOf(range)) checkSize(sizeOf(bound));
   if ('prefix' in range) return prefixRange(toKvBytes(range.prefix));
-  return { key: toKvBytes(range.key), rangeEnd: 'end' in range ? toKvBytes(range.end) : EMPTY_BYTES };
+  const [, end = EMPTY_BYTES] = boundsOf(range);
+  return { key: toKvBytes(range.key), rangeEnd: toKvBytes(end) };
 }
 
 function boundsOf(range: KvKeyRange): readonly KvBytes[] {

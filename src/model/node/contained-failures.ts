@@ -4,7 +4,7 @@
  * a bug.
  */
 import type { Logger } from '../ports/logger.ts';
-import { errorMessage, stackFrames, STORED_ERROR_CHARS_MAX } from '../text/error-text.ts';
+import { namedErrorMessage, stackFrames, STORED_ERROR_CHARS_MAX } from '../text/error-text.ts';
 
 /** The values of the `entry_point` metric label. */
 export const ENTRY_POINTS = [
@@ -87,7 +87,7 @@ export class ContainedFailures {
     tally.suppressed = 0;
     const stack = stackFrames(error).slice(0, TEXT_CHARS_MAX);
     this.#logger.log('error', 'internalError', {
-      text: `${operation} failed: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`.slice(0, TEXT_CHARS_MAX),
+      text: `${operation} failed: ${namedErrorMessage(error, STORED_ERROR_CHARS_MAX)}`.slice(0, TEXT_CHARS_MAX),
       entryPoint,
       ...(suppressed > 0 && { suppressed }),
       ...(stack !== '' && { stack }),

@@ -9,6 +9,7 @@ const ERRORS_MAX = 12;
 /** The number of members of an `AggregateError`, and of fields of an object without a message, that are shown. */
 const MEMBERS_MAX = 4;
 const FIELDS_MAX = 8;
+const NAME_CHARS_MAX = 100;
 const UNPRINTABLE = 'a value that cannot be converted to text';
 
 /** One error's text, and the separator that precedes it. */
@@ -56,10 +57,17 @@ export function errorMessage(error: unknown, charsMax: number = ERROR_CHARS_MAX)
   return joined(parts, charsMax);
 }
 
-/** Returns {@link errorMessage}, followed by the frames of the error's stack trace. */
+/** Puts the error's class before {@link errorMessage}, for an error that indicates a bug. */
+export function namedErrorMessage(error: unknown, charsMax: number = ERROR_CHARS_MAX): string {
+  const name = field(error, 'name');
+  const message = errorMessage(error, charsMax);
+  return typeof name === 'string' && name !== message ? `${shortened(name, NAME_CHARS_MAX)}: ${message}` : message;
+}
+
+/** Returns {@link namedErrorMessage}, followed by the frames of the error's stack trace. */
 export function errorStack(error: unknown): string {
   const frames = stackFrames(error);
-  return frames === '' ? errorMessage(error) : `${errorMessage(error)}\n${frames}`;
+  return frames === '' ? namedErrorMessage(error) : `${namedErrorMessage(error)}\n${frames}`;
 }
 
 /** Returns the lines of a stack trace that follow the message, whose own lines could pass for frames. */
@@ -92,7 +100,7 @@ function field(value: unknown, name: string | symbol): unknown {
 
 function codeOf(value: unknown): string {
   const code = field(value, 'code');
-  if (typeof code === 'string') return shortened(code, 100);
+  if (typeof code === 'string') return shortened(code, NAME_CHARS_MAX);
   // The number of a DOMException, such as an abort reason, only repeats its name.
   return typeof code === 'number' && field(value, Symbol.toStringTag) !== 'DOMException' ? `code ${code}` : '';
 }

@@ -254,10 +254,16 @@ test('selects the same keys with a range in every method', async () => {
     const [found] = (await client.txn([], [{ kind: 'range', ...wanted }])).results;
     assert(found?.kind === 'range');
     for (const { kvs } of [found, await client.range(wanted)])
-      assert.deepEqual(kvs.map(({ keyText }) => keyText), keys.filter(isSelected).sort());
+      assert.deepEqual(
+        kvs.map(({ keyText }) => keyText),
+        keys.filter(isSelected).sort(),
+      );
     await (isInTxn ? client.txn([], [{ kind: 'delete', ...wanted }]) : client.delete(wanted));
     const { kvs } = await client.range({ prefix: '' });
-    assert.deepEqual(kvs.map(({ keyText }) => keyText), keys.filter((one) => !isSelected(one)).sort());
+    assert.deepEqual(
+      kvs.map(({ keyText }) => keyText),
+      keys.filter((one) => !isSelected(one)).sort(),
+    );
   });
   await fc.assert(property, { seed: TEST_SEED });
 });

@@ -21,7 +21,7 @@ describe('failure containment', () => {
     failures.reporter('console')(error, 'GET /api');
     const text = 'GET /api failed: TypeError: x is undefined';
     assert.deepEqual(lines, [
-      { level: 'error', event: 'internalError', text, entryPoint: 'console', stack: error.stack },
+      { level: 'error', event: 'internalError', text, entryPoint: 'console', stack: error.stack?.replace(/^.*\n/, '') },
     ]);
     assert.deepEqual(
       failures.counts(),

@@ -82,7 +82,7 @@ describe('errorMessage', () => {
 
 describe('errorStack', () => {
   it('has the cause and the frames, and does not take lines of the message for frames', () => {
-    assert.match(errorStack(new Error('a', { cause: 'b' })), /^a: b\n {4}at .*error-text\.test/);
+    assert.match(errorStack(new Error('a', { cause: 'b' })), /^Error: a: b\n {4}at .*error-text\.test/);
     assert.doesNotMatch(stackFrames(new Error('a\n    at forged')), /forged/);
     assert.equal(errorStack({ message: 'no stack' }), 'no stack');
   });

@@ -243,7 +243,7 @@ describe('a failing run', () => {
     assert.deepEqual([...new Set(warn.mock.calls.map((call) => call.arguments[0]))].sort(), [
       'onError of schedule b: no logger',
       'schedule a: no database',
-      'singleton c: a value that cannot be converted to text',
+      'singleton c: {}',
     ]);
   });
 });

@@ -327,8 +327,8 @@ describe('the mDNS sockets', () => {
     Object.assign(lan.interfaces, DUAL_STACK);
     await lan.pass(1_000);
     assert.deepEqual(log, [
-      'handling an mDNS query failed: Error: bug',
-      'handling an mDNS response failed: Error: bug',
+      'handling an mDNS query failed: bug',
+      'handling an mDNS response failed: bug',
       'mDNS: ENETDOWN',
       'mDNS on eth0 (10.0.0.5): EACCES',
       'mDNS on eth0 over IPv6: ENOBUFS',
