@@ -56,6 +56,10 @@ export interface JoinOptions extends CallOptions {
   readonly replay?: boolean;
 }
 
+/**
+ * A running node's requests and views, as `node.handle`. Once the node has stopped, requests reject with
+ * `StoppedError`.
+ */
 export abstract class NodeHandle {
   /**
    * The timers that a node in a test cluster uses instead of the system timers. Undefined for other nodes.

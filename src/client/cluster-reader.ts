@@ -118,7 +118,7 @@ export class ClusterReader implements ClosableSource, AsyncDisposable {
   readonly #unsubscribe: () => void;
   #closing: Promise<void> | undefined;
 
-  /** To create a reader, use {@link openClusterReader} or `FunkNode.openReader`. */
+  /** @internal Applications use {@link openClusterReader} or `FunkNode.openReader`. */
   constructor(deps: ReaderDependencies) {
     this.#deps = deps;
     this.#unsubscribe = deps.source.subscribe(() => this.#listeners.call());

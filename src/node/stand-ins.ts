@@ -245,7 +245,9 @@ class StandIns {
 
   #end(standIn: StandIn, closing: Promise<void>): Promise<void> {
     const { slot } = standIn;
-    const closed = closing.catch((error: unknown) => this.#log('warn', `cannot close ${slot.path}: ${errorMessage(error)}`));
+    const closed = closing.catch((error: unknown) =>
+      this.#log('warn', `cannot close ${slot.path}: ${errorMessage(error)}`),
+    );
     standIn.ended ??= closed
       .then(() => returnSlot(slot))
       .catch((error: unknown) => this.#log('warn', `cannot release ${slot.path}: ${errorMessage(error)}`))

@@ -292,6 +292,7 @@ export class Coordination implements AsyncDisposable {
  * const shared = coordination(['10.0.0.1:2379', '10.0.0.2:2379'], { namespace: 'shop' });
  * await using lock = await shared.lock('invoice-17');
  * ```
+ * @throws {InvalidArgumentError} if the namespace or an address is not valid. The call does not contact the store.
  */
 export function coordination(source: StoreSource, options: CoordinationOptions): Coordination {
   const ttl = optional(wholeNumber(TTL_MS_MIN, TTL_MS_MAX));

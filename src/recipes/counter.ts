@@ -9,6 +9,7 @@ import { reading } from './store/store.ts';
 const STEP: Check = wholeNumber(-Number.MAX_SAFE_INTEGER);
 const WRITERS: SharedByName<CounterWriter> = new SharedByName((...parts) => new CounterWriter(...parts));
 
+/** An integer that all processes share. Its calls can fail like those of `Coordination`. */
 export class Counter {
   static {
     checkArguments(Counter, { rejecting: { add: { step: optional(STEP) } }, throwing: {} });

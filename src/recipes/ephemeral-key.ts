@@ -31,6 +31,7 @@ const BACKLOG_BYTES_MAX: number = 64 * 1_024 * 1_024;
 /** Under overload, a current value matters more than a complete history. */
 const LAG_MS_MAX = 1_000;
 
+/** The result of `ephemeral` or `announce`: a key that exists while this process is alive. */
 export class EphemeralKey implements AsyncDisposable {
   static {
     checkArguments(EphemeralKey, { rejecting: { set: { value: textOrBytes } }, throwing: {} });

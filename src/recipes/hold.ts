@@ -27,6 +27,7 @@ export interface HoldDependencies {
   readonly onRemoved?: () => void;
 }
 
+/** A lock, a permit or leadership that this process holds until it is released or lost. */
 export class Hold implements Term, AsyncDisposable {
   /** The name that was used to acquire the hold. */
   readonly name: string;

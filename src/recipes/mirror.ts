@@ -11,6 +11,7 @@ import type { Context } from './context.ts';
 import { type Area, type KeyEntry, followBatches, FOLLOW_OPTIONS, type FollowOptions, nameOf } from './follow.ts';
 import { type GeneratorStream, generatorStream } from '../api/stream.ts';
 
+/** The result of `sync`: a local copy of the keys with a prefix, which follows the store. */
 export class Mirror implements Disposable {
   static {
     checkArguments(Mirror, { rejecting: {}, throwing: { get: { key: text }, changes: { options: FOLLOW_OPTIONS } } });

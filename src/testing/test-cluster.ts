@@ -42,6 +42,7 @@ const EXIT_KILLED = 137;
  * await cluster.kill(cluster.ownerOf('cart-17'));
  * await cluster.stop();
  * ```
+ * @throws {ConfigError} if a node's options are not valid.
  */
 export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkCall({ options: CLUSTER_OPTIONS }, options);

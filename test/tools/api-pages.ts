@@ -1,4 +1,5 @@
 /** Generates the API reference, with one page for each entry point, from the package's declarations and their JSDoc. */
+import { type Node, SyntaxKind } from 'typescript/ast';
 import { type Checker, SignatureKind, SymbolFlags, type Symbol as TypeSymbol, type Type } from 'typescript/sync';
 import { COMMON_OPTIONS } from '../../cmd/funknode/help.ts';
 import { withPublicApi } from './public-api.ts';
@@ -8,15 +9,20 @@ const COMMON: readonly string[] = Object.values(COMMON_OPTIONS).flatMap((options
 /** Values of the compiler's `TypeFormatFlags`. */
 const NO_TRUNCATION = 1;
 const USE_ALIASES = 1 << 14;
-const EXPAND_ALIAS = 1 << 23;
-/** A longer type is left to the editor, which can show it with line breaks. */
-const TYPE_LENGTH_MAX = 400;
+/** A longer type is shown as it is declared, with its line breaks and comments. */
+const TYPE_LENGTH_MAX = 160;
+const SUPPORTING_PAGE = 'types';
+const ERRORS_NOTE =
+  'Besides the errors that an entry names, a call with an invalid argument fails with `InvalidArgumentError`. A call that returns a promise rejects instead of throwing. See the [error codes](../errors.md).';
+const SUPPORTING_NOTE =
+  'These types appear in the signatures of the other pages, but cannot be imported by name. Types whose names end in `__Output` are the messages in [proto/](../../../proto).';
 
 /** Returns the pages, keyed by the name of the entry point. */
 export function apiPages(): Map<string, string> {
   return withPublicApi((checker, entryPoints) => {
     const writer = new PageWriter(checker);
-    return new Map([...entryPoints].map(([name, symbols]) => [name, writer.page(name, symbols)]));
+    const pages = new Map([...entryPoints].map(([name, symbols]) => [name, writer.page(name, symbols)]));
+    return pages.set(SUPPORTING_PAGE, writer.supportingPage());
   });
 }
 
@@ -29,6 +35,8 @@ class PageWriter {
   readonly #checker: Checker;
   /** A link to the first description of each symbol, because several entry points may export it. */
   readonly #links: Map<TypeSymbol['id'], string> = new Map();
+  /** The package's types that the written entries refer to. */
+  readonly #mentioned: Map<TypeSymbol['id'], TypeSymbol> = new Map();
 
   constructor(checker: Checker) {
     this.#checker = checker;
@@ -38,45 +46,78 @@ class PageWriter {
     const groups = new Map<string, string[]>(
       ['Functions', 'Classes', 'Constants', 'Errors', 'Types'].map((title) => [title, []]),
     );
-    for (const exported of exports.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
+    for (const exported of exports.toSorted(byName)) {
       const { name } = exported;
-      const symbol = exported.flags & SymbolFlags.Alias ? this.#checker.getAliasedSymbol(exported) : exported;
+      const symbol = this.#resolve(exported);
       const link = this.#links.get(symbol.id);
       this.#links.set(symbol.id, link ?? `[\`${name}\`](${entryPoint}.md#${name.toLowerCase()})`);
       groups
         .get(groupOf(symbol))
-        ?.push(`### ${name}`, ...(link === undefined ? this.#describe(symbol) : [`See ${link}.`]));
+        ?.push(
+          `### ${name}`,
+          ...(link === undefined ? this.#describe(symbol, !isTypeOnly(exported)) : [`See ${link}.`]),
+        );
     }
     const sections = [...groups].flatMap(([title, blocks]) => (blocks.length === 0 ? [] : [`## ${title}`, ...blocks]));
     const title = entryPoint === 'index' ? 'funknode' : `funknode/${entryPoint}`;
-    return `${[`# \`${title}\``, GENERATED_NOTE, ...sections].filter((block) => block !== '').join('\n\n')}\n`;
+    const others = `Types that are not listed here are among the [supporting types](${SUPPORTING_PAGE}.md).`;
+    return joinBlocks([`# \`${title}\``, `${GENERATED_NOTE} ${others}`, ERRORS_NOTE, ...sections]);
   }
 
-  #describe(symbol: TypeSymbol): string[] {
+  /** Call it after all other pages. */
+  supportingPage(): string {
+    const entries: { readonly name: string; readonly blocks: readonly string[] }[] = [];
+    // Describing a type adds those that it mentions, which lead into the implementation and are left to the editor.
+    for (const symbol of [...this.#mentioned.values()])
+      if (!this.#links.has(symbol.id)) entries.push({ name: symbol.name, blocks: this.#describe(symbol, false) });
+    const blocks = entries.sort(byName).flatMap(({ name, blocks: some }) => [`### ${name}`, ...some]);
+    return joinBlocks(['# Supporting types', GENERATED_NOTE, SUPPORTING_NOTE, ...blocks]);
+  }
+
+  #describe(symbol: TypeSymbol, isValue: boolean): string[] {
     const checker = this.#checker;
+    const nodes = nodesOf(symbol);
+    if (symbol.flags & SymbolFlags.Function) return nodes.flatMap((node) => [this.#code(node), commentOf(node)]);
     const comment = this.#comment(symbol);
-    if (!(symbol.flags & SymbolFlags.Type)) return [this.#format(checker.getTypeOfSymbol(symbol)), comment];
-    const type = checker.getDeclaredTypeOfSymbol(symbol);
+    const type = symbol.flags & SymbolFlags.Type ? checker.getDeclaredTypeOfSymbol(symbol) : undefined;
     const hasMembers = type?.isObjectType() === true || type?.isIntersectionType() === true;
-    const members = hasMembers ? checker.getPropertiesOfType(type).filter((member) => this.#isPublic(member)) : [];
-    if (members.length === 0) return [this.#format(type, EXPAND_ALIAS), comment];
+    const properties = type !== undefined && hasMembers ? checker.getPropertiesOfType(type) : [];
+    const members = properties.filter((member) => this.#isPublic(member));
+    const isAlias = Boolean(symbol.flags & SymbolFlags.TypeAlias);
+    if (members.length === 0 && !(symbol.flags & SymbolFlags.Class))
+      return [...nodes.map((node) => this.#code(node)), comment];
     const list = (some: readonly TypeSymbol[]): string => some.map((member) => this.#member(member)).join('\n');
-    if (symbol.name !== 'NodeOptions')
-      return [this.#formatConstructor(symbol), comment, this.#statics(symbol), list(members)];
-    const common = COMMON.flatMap((key) => members.filter(({ name }) => name === key));
-    const others = members.filter((member) => !common.includes(member));
-    return [comment, '#### Common options', list(common), '#### Other options and tuning', list(others)];
+    if (symbol.name === 'NodeOptions') {
+      const common = COMMON.flatMap((key) => members.filter(({ name }) => name === key));
+      const others = members.filter((member) => !common.includes(member));
+      return [comment, '#### Common options', list(common), '#### Other options and tuning', list(others)];
+    }
+    // An intersection can include a union or a foreign type, which the list of members would not show.
+    const heads = nodes.map((node) => (isAlias && type?.isIntersectionType() ? this.#code(node) : headOf(node)));
+    const isCreated = isValue && groupOf(symbol) === 'Classes';
+    const creation = isCreated ? [...this.#constructors(symbol), this.#statics(symbol)] : [];
+    return [
+      ...heads,
+      comment,
+      ...properties.flatMap(protocolNote),
+      [...creation, list(members)].filter(Boolean).join('\n'),
+    ];
   }
 
-  #formatConstructor(symbol: TypeSymbol): string {
-    const checker = this.#checker;
-    const type = groupOf(symbol) === 'Classes' ? checker.getTypeOfSymbol(symbol) : undefined;
-    const parameters = (type && checker.getSignaturesOfType(type, SignatureKind.Construct)[0])?.getParameters() ?? [];
-    return parameters.length === 0 ? '' : `\`new ${symbol.name}(${parameters.map(({ name }) => name).join(', ')})\``;
+  #constructors(symbol: TypeSymbol): string[] {
+    const type = this.#checker.getTypeOfSymbol(symbol);
+    const signatures = type === undefined ? [] : this.#checker.getSignaturesOfType(type, SignatureKind.Construct);
+    return signatures
+      .flatMap(({ declaration }) => declaration?.resolve() ?? [])
+      .filter((node) => !node.getFullText().includes('@internal'))
+      .map((node) => {
+        this.#noteMentions(node);
+        return item(`new ${symbol.name}`, oneLine(node.getText()).replace(/^constructor/, ''), commentOf(node));
+      });
   }
 
   #statics(symbol: TypeSymbol): string {
-    const type = groupOf(symbol) === 'Classes' ? this.#checker.getTypeOfSymbol(symbol) : undefined;
+    const type = this.#checker.getTypeOfSymbol(symbol);
     return (type === undefined ? [] : this.#checker.getPropertiesOfType(type))
       .filter((member) => member.flags & SymbolFlags.Method && this.#isPublic(member))
       .map((member) => this.#member(member, `${symbol.name}.`))
@@ -84,32 +125,108 @@ class PageWriter {
   }
 
   #member(member: TypeSymbol, prefix = ''): string {
+    for (const node of nodesOf(member)) this.#noteMentions(node);
     const isOptional = Boolean(member.flags & SymbolFlags.Optional);
     const type = this.#format(this.#checker.getTypeOfSymbol(member));
-    const shown = isOptional ? type.replace(/ \| undefined`$/, '`') : type;
-    const head = `- **\`${prefix}${member.name}${isOptional ? '?' : ''}\`** ${shown}`;
-    return `${head} ${this.#comment(member).replace(/\n(?=.)/g, '\n  ')}`.trimEnd();
+    const shown = isOptional ? type.replace(/ \| undefined$/, '') : type;
+    return item(`${prefix}${member.name}${isOptional ? '?' : ''}`, shown, this.#comment(member));
   }
 
   #isPublic(member: TypeSymbol): boolean {
-    const isForeign = member.declarations.some(({ path }) => !path.includes('/dist/lib/'));
-    return /^[a-z]/i.test(member.name) && !isForeign && this.#tag(member, 'internal') === undefined;
+    const isInternal = member.getJsDocTags(this.#checker).some(({ name }) => name === 'internal');
+    return /^[a-z]/i.test(member.name) && isOwn(member) && !isInternal;
   }
 
-  #format(type: Type | undefined, flags = 0): string {
-    const text = type && this.#checker.typeToString(type, undefined, NO_TRUNCATION | USE_ALIASES | flags);
-    const plain = text?.replace(/import\("[^"]*"[^)]*\)\./g, '').replace(/readonly (?=\w+\??:)/g, '');
-    return plain === undefined || plain.length > TYPE_LENGTH_MAX || plain.includes('`') ? '' : `\`${plain}\``;
+  #format(type: Type | undefined): string {
+    const text = type && this.#checker.typeToString(type, undefined, NO_TRUNCATION | USE_ALIASES);
+    return plain(text ?? '').replace(/(\w\?: [\w<>[\]]+) \| undefined(?=[,;)])/g, '$1');
   }
 
+  #code(node: Node): string {
+    this.#noteMentions(node);
+    const text = plain(node.getText()).replace(/^(?:export |declare )+/, '');
+    const isShort = !text.includes('/*') && oneLine(text).length <= TYPE_LENGTH_MAX;
+    return codeBlock(isShort ? oneLine(text) : text.replace(/;$/, ''));
+  }
+
+  #noteMentions(node: Node): void {
+    if (node.kind === SyntaxKind.Identifier && /^[A-Z][a-z]/.test(node.getText())) {
+      const found = this.#checker.getSymbolAtLocation(node);
+      const symbol = found && this.#resolve(found);
+      const isType = symbol !== undefined && symbol.flags & (SymbolFlags.Type ^ SymbolFlags.TypeParameter);
+      if (isType && isOwn(symbol) && !symbol.name.endsWith('__Output')) this.#mentioned.set(symbol.id, symbol);
+    }
+    node.forEachChild((child) => this.#noteMentions(child));
+  }
+
+  #resolve(symbol: TypeSymbol): TypeSymbol {
+    return symbol.flags & SymbolFlags.Alias ? this.#checker.getAliasedSymbol(symbol) : symbol;
+  }
+
+  /** A member that only implements or inherits another one has that one's comment. */
   #comment(symbol: TypeSymbol): string {
-    return toMarkdown(symbol.getDocumentationComment(this.#checker));
+    const own = nodesOf(symbol).map(commentOf).filter(Boolean).join('\n');
+    return own || toMarkdown(symbol.getDocumentationComment(this.#checker));
   }
+}
 
-  #tag(symbol: TypeSymbol, wanted: string): string | undefined {
-    const tag = symbol.getJsDocTags(this.#checker).find(({ name }) => name === wanted);
-    return tag && (tag.text ?? '');
-  }
+function nodesOf(symbol: TypeSymbol): Node[] {
+  return symbol.declarations.flatMap((declaration) => declaration.resolve() ?? []);
+}
+
+function isTypeOnly(exported: TypeSymbol): boolean {
+  return nodesOf(exported).some((node) => /^export type |[{,] type /.test(node.parent.parent.getText()));
+}
+
+function isOwn({ declarations }: TypeSymbol): boolean {
+  return declarations.every(({ path }) => path.includes('/dist/lib/'));
+}
+
+/** The compiler's own comments lack the tags and the marks of links, and merge those of overloads. */
+function commentOf(node: Node): string {
+  const trivia = node.getFullText().slice(0, -node.getText().length);
+  const comment = [...trivia.matchAll(/\/\*\*(.*?)\*\//gs)].at(-1)?.[1] ?? '';
+  return toMarkdown(comment.replace(/^ *\* ?/gm, '').replace(/@throws \{(\w+)\}/g, '\n**Throws** `$1`'));
+}
+
+function protocolNote({ name }: TypeSymbol): string[] {
+  if (name.includes('@asyncDispose')) return ['It supports `await using`.'];
+  if (name.includes('@dispose')) return ['It supports `using`.'];
+  return name.includes('@asyncIterator') ? ['It supports `for await`.'] : [];
+}
+
+/** Returns the first line of a class or an interface, if it has type parameters or a base. */
+function headOf(node: Node): string {
+  const head = /^(?:export |declare )*(.*?) \{$/m.exec(node.getText())?.[1] ?? '';
+  return /<| extends (?!FunkError)/.test(head) && !head.startsWith('type') ? codeBlock(head) : '';
+}
+
+function item(name: string, type: string, comment: string): string {
+  const quoted = type.includes('`') ? `\`\` ${type} \`\`` : `\`${type}\``;
+  return `- **\`${name}\`** ${quoted} ${comment.replace(/\n(?=.)/g, '\n  ')}`.trimEnd();
+}
+
+function plain(code: string): string {
+  return code.replace(/import\("[^"]*"[^)]*\)\./g, '').replace(/readonly (?=\w+\??:)/g, '');
+}
+
+function oneLine(code: string): string {
+  return plain(code)
+    .replace(/\/\*.*?\*\//gs, '')
+    .replace(/\s+/g, ' ')
+    .replace(/;$/, '');
+}
+
+function codeBlock(code: string): string {
+  return `\`\`\`ts\n${code}\n\`\`\``;
+}
+
+function joinBlocks(blocks: readonly string[]): string {
+  return `${blocks.filter((block) => block !== '').join('\n\n')}\n`;
+}
+
+function byName(a: { readonly name: string }, b: { readonly name: string }): number {
+  return Number(a.name > b.name) - Number(a.name < b.name);
 }
 
 function groupOf({ flags, name }: TypeSymbol): string {

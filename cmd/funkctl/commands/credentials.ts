@@ -169,7 +169,9 @@ export async function writeCertificate(directory: string, options: GlobalOptions
     makeDirectoryDurablySync(directory);
     for (const [name, text] of Object.entries(files)) writeDurablySync(join(directory, name), text);
   } catch (error) {
-    throw new ExitError(EXIT_REFUSED, `failed to write the certificate files: ${errorMessage(error)}`, { cause: error });
+    throw new ExitError(EXIT_REFUSED, `failed to write the certificate files: ${errorMessage(error)}`, {
+      cause: error,
+    });
   }
   const endsInMs = credentialExpiry(credential).endsAt - Date.now();
   if (options.json) return printJson({ folder: directory, files: Object.keys(files), endsInMs });

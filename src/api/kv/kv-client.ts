@@ -163,6 +163,7 @@ export class KvClient implements AsyncDisposable {
   #queuedWrites = 0;
   #completedWrites = 0;
 
+  /** @internal Applications use `node.kv` or `connectKv`. */
   constructor(
     ask: KvSend,
     end: () => void = () => undefined,

@@ -76,7 +76,7 @@ export interface EtcdRecoveryResult {
 
 /**
  * Forces a new cluster from the log stored in etcd. Resolves with undefined if there is no cluster under the prefix.
- * Rejects if the cluster still has a leader.
+ * Rejects with `EtcdRecoveryError` if the cluster still has a leader, or if etcd fails.
  */
 export async function forceNewClusterInEtcd(options: EtcdRecoveryOptions): Promise<EtcdRecoveryResult | undefined> {
   const checks = {

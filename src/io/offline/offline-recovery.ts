@@ -115,6 +115,8 @@ export function requireNodeData(directory: string): void {
 /**
  * Moves the node's data to `quarantine/`. At its next start, the node is a new member. It keeps its ID if the ID was
  * readable or is specified with `--node-id`.
+ * @throws {NothingToRecoverError} if the directory contains no node data.
+ * @throws {DirectoryLockedError} if the node is running.
  */
 export async function setAside(directory: string): Promise<SetAside> {
   checkCall({ directory: text }, directory);

@@ -36,6 +36,10 @@ export interface BatchDump {
   readonly records: readonly LogRecord[] | FormatFault;
 }
 
+/**
+ * Reads a data directory's log batch by batch, and reports whether a node could start from it.
+ * @throws {StorageError} if a file cannot be read.
+ */
 export function walDump(directory: string): WalDump {
   checkCall({ directory: text }, directory);
   const disk = new SystemDisk();

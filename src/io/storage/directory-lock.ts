@@ -56,6 +56,7 @@ export function lockHolder(path: string): string {
 /**
  * Returns the PID of the process that has locked this data directory, as seen in that process's own PID namespace.
  * Returns undefined if the directory is not locked.
+ * @throws {StorageError} if this machine cannot lock files.
  */
 export async function runningProcess(directory: string): Promise<number | undefined> {
   checkCall({ directory: text }, directory);

@@ -7,6 +7,7 @@ import { REJOIN_ADVICE } from '../../model/text/recovery-advice.ts';
 /** 65 means damaged or lost data, 70 a bug, 74 a disk failure, and 78 invalid settings or a locked directory. */
 export type StorageExitCode = 65 | 70 | 74 | 78;
 
+/** The base class of the errors of a data directory. */
 export abstract class StorageError extends FunkError {
   abstract readonly exitCode: StorageExitCode;
 }

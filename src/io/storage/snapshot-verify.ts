@@ -18,6 +18,7 @@ export interface SnapshotVerdict {
 /**
  * Verifies every snapshot file in a data directory. Returns the results sorted by file name, or an empty list if there
  * are no snapshots.
+ * @throws {StorageError} if a file cannot be read.
  */
 export function verifySnapshots(directory: string): SnapshotVerdict[] {
   checkCall({ directory: text }, directory);

@@ -23,6 +23,7 @@ export type QueryOptions = Omit<QueryParameters, 'name' | 'payload'> & CallOptio
 
 const queryOptionsCheck = optional(optionFields({ signal: optional(signal), ...queryParameters }));
 
+/** Sends and receives Serf's user events and queries, as `node.gossip`. Delivery is unordered and not guaranteed. */
 export class NodeGossip {
   static {
     checkArguments(NodeGossip, {
@@ -49,6 +50,7 @@ export class NodeGossip {
   readonly #handle: () => NodeHandle;
   readonly #events: NodeEvents;
 
+  /** @internal Applications use `node.gossip`. */
   constructor(handle: () => NodeHandle, events: NodeEvents = new NodeEvents(handle)) {
     this.#events = events;
     this.#handle = handle;

@@ -30,7 +30,9 @@ export function processWarningLogger(stopping?: AbortSignal): Logger {
       const { text, error } = fields;
       if ((level !== 'warn' && level !== 'error') || ROUTINE_EVENTS.includes(event)) return;
       if (stopping?.aborted === true && level === 'warn' && event !== 'stopped') return;
-      const message = String(text ?? (error === undefined ? formatLine(event, fields) : `${event}: ${errorMessage(error)}`));
+      const message = String(
+        text ?? (error === undefined ? formatLine(event, fields) : `${event}: ${errorMessage(error)}`),
+      );
       const seen = emitted.get(event) ?? new Set<string>();
       const condition = message.replace(AMOUNTS, '#');
       if (seen.has(condition) || seen.size >= WARNINGS_MAX) return;

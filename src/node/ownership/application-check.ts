@@ -69,11 +69,11 @@ export class ApplicationCheck implements Disposable {
       });
     else if (before === 'down' || before === 'starting')
       logger.log('info', 'application', { text: 'the application is healthy: this node can own shards' });
-    await this.#options.handle
-      .setTags(new Map([[TAG_APPLICATION, this.#state]]))
-      .catch((error: unknown) =>
-        logger.log('warn', 'application', { text: `failed to publish the application's state: ${errorMessage(error)}` }),
-      );
+    await this.#options.handle.setTags(new Map([[TAG_APPLICATION, this.#state]])).catch((error: unknown) =>
+      logger.log('warn', 'application', {
+        text: `failed to publish the application's state: ${errorMessage(error)}`,
+      }),
+    );
   }
 
   #next(threshold: number): State {
@@ -138,7 +138,9 @@ function probeUrl(url: string, timeoutMs: number): Promise<string | undefined> {
     const signal = AbortSignal.timeout(timeoutMs);
     const onFailure = (error: Error): void =>
       resolve(
-        signal.aborted ? `${url} did not respond within ${formatExactDuration(timeoutMs)}` : `${url}: ${errorMessage(error)}`,
+        signal.aborted
+          ? `${url} did not respond within ${formatExactDuration(timeoutMs)}`
+          : `${url}: ${errorMessage(error)}`,
       );
     const request = (url.startsWith('https:') ? getSecurely : get)(url, { signal, agent: false }, (response) => {
       const { statusCode = 0 } = response;

@@ -151,7 +151,9 @@ export class SecuredNode implements AsyncDisposable {
       this.#announce();
       this.#followMark();
       revocation.update().catch((error: unknown) => {
-        this.#logger.log('warn', 'security', { text: `failed to update the revocation records: ${errorMessage(error)}` });
+        this.#logger.log('warn', 'security', {
+          text: `failed to update the revocation records: ${errorMessage(error)}`,
+        });
       });
     }, REVOCATION_CHECK_MS).unref();
   }
@@ -270,7 +272,9 @@ export class SecuredNode implements AsyncDisposable {
       handle.setTags(certificateTags(material, validAt)).catch((error: unknown) => {
         if (error instanceof StoppedError) return;
         announced = undefined;
-        this.#logger.log('warn', 'security', { text: `failed to announce the new certificate: ${errorMessage(error)}` });
+        this.#logger.log('warn', 'security', {
+          text: `failed to announce the new certificate: ${errorMessage(error)}`,
+        });
       });
     };
     this.identity.onChange(this.#announce);

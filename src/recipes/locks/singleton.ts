@@ -29,6 +29,7 @@ export interface SingletonOptions {
   readonly onError?: (error: unknown) => void;
 }
 
+/** This process's part in a singleton, which lasts until it is stopped. */
 export class Singleton implements AsyncDisposable {
   readonly name: string;
   readonly #context: Context;

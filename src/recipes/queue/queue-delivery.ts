@@ -154,7 +154,8 @@ export class Delivery {
   fail(error?: unknown, { retry, retryDelayMs }: FailOptions = {}): Promise<void> {
     if (this.isInterrupted) return this.release();
     const options = { ...(retry !== undefined && { retry }), ...(retryDelayMs !== undefined && { retryDelayMs }) };
-    const text = error === undefined ? NOT_DONE : errorMessage(error, STORED_ERROR_CHARS_MAX) || 'the error has no message';
+    const text =
+      error === undefined ? NOT_DONE : errorMessage(error, STORED_ERROR_CHARS_MAX) || 'the error has no message';
     this.#returning ??= this.#returnItem({ kind: 'failed', error: text, ...options });
     return this.#returning;
   }

@@ -19,7 +19,9 @@ export async function checkDuplicate(
   revision: Revision,
 ): Promise<void> {
   const unknown = (error: unknown): never => {
-    throw new OutcomeUnknownError(`item ${id} may have been dropped as a duplicate: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`);
+    throw new OutcomeUnknownError(
+      `item ${id} may have been dropped as a duplicate: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`,
+    );
   };
   const get = async (key: string): Promise<KeyValue | undefined> =>
     (await store.read(reading(key, { revision })).catch(unknown)).kvs[0];

@@ -18,6 +18,7 @@ export interface FailOptions {
   readonly retryDelayMs?: number;
 }
 
+/** An item that this process has taken from a queue. */
 export class QueueItem implements Term, AsyncDisposable {
   static {
     const delay = kind(

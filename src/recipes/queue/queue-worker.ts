@@ -33,6 +33,7 @@ interface WorkerDependencies {
   readonly dispatcher: () => QueueDispatcher;
 }
 
+/** The result of `queue.work`, which runs jobs in this process until it is stopped. */
 export class QueueWorker implements AsyncDisposable {
   readonly #deps: WorkerDependencies;
   readonly #stopped: AbortController = manyListeners(new AbortController());

@@ -129,6 +129,7 @@ export interface FailedItem {
   remove(): Promise<void>;
 }
 
+/** A work queue that any process can fill and consume. Its calls can fail like those of `Coordination`. */
 export class Queue implements AsyncIterable<QueueItem> {
   static {
     checkArguments(Queue, {
@@ -200,7 +201,9 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { kvs } = await this.#context.store
       .read(reading(key, { revision, keysOnly: true }))
       .catch((error: unknown) => {
-        throw new OutcomeUnknownError(`item ${id} was either added or a duplicate: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`);
+        throw new OutcomeUnknownError(
+          `item ${id} was either added or a duplicate: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`,
+        );
       });
     return { id, added: kvs[0]?.createRevision === revision };
   }

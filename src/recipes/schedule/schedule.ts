@@ -82,6 +82,7 @@ interface Idle {
   readonly until: number;
 }
 
+/** This process's part in a schedule, which lasts until it is stopped. */
 export class Schedule implements AsyncDisposable {
   readonly name: string;
   readonly #context: Context;

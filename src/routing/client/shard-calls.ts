@@ -85,6 +85,10 @@ export interface ShardCallCounts {
   readonly channels: number;
 }
 
+/**
+ * The result of `shardCalls`. Pass its `clientOptions()` to a grpc-js client, whose calls then go to their shards'
+ * owners.
+ */
 export class ShardCalls implements Disposable {
   readonly #options: ShardCallsOptions<object>;
   readonly #owners: OwnerCache;

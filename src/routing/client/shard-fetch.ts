@@ -94,6 +94,7 @@ const INVALID: readonly string[] = [
   'UND_ERR_HEADERS_OVERFLOW',
 ];
 
+/** The result of `shardFetch`: an HTTP client whose requests go to their shards' owners. */
 export class ShardFetch {
   readonly #options: ShardFetchOptions;
   readonly #owners: OwnerCache;

@@ -90,7 +90,10 @@ export const HTTP_OPTIONS: ArgumentChecks = {
 export const HTTP_ARGUMENTS: MethodChecks<HttpRouting> = {
   rejecting: {
     bring: { head: fields({ method: text, url: text, header: callback, headers: object, shardOf: callback, signal }) },
-    shutDown: { server: httpServer, options: optional(optionFields({ drainMs: optional(delay), graceMs: optional(delay) })) },
+    shutDown: {
+      server: httpServer,
+      options: optional(optionFields({ drainMs: optional(delay), graceMs: optional(delay) })),
+    },
   },
   throwing: { handler: handlers, upgrade: handlers, fetch: handlers },
 };

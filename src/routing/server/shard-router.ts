@@ -122,6 +122,9 @@ const RECHECK_MS = 250;
 const WAITING_MAX = 10_000;
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
+/**
+ * Finds the owner for each request to a service. Pass it to `HttpRouting` or `GrpcRouting`, which forward the requests.
+ */
 export class ShardRouter implements Disposable {
   static {
     checkArguments(ShardRouter, ROUTER_ARGUMENTS);

@@ -117,7 +117,8 @@ export class MdnsSocket {
       ...(side === 'own' ? { port: 0 } : {}),
     });
     const report: ReportFailure =
-      listener.reportFailure ?? ((error, operation) => listener.onWarning(`${operation} failed: ${errorMessage(error)}`));
+      listener.reportFailure ??
+      ((error, operation) => listener.onWarning(`${operation} failed: ${errorMessage(error)}`));
     this.#mdns.on('query', contained(report, 'handling an mDNS query', this.#onQuery.bind(this)));
     this.#mdns.on('response', contained(report, 'handling an mDNS response', this.#onResponse.bind(this)));
     this.#mdns.on('warning', (error: Error & { code?: string }) => this.#onWarning(error));

@@ -66,7 +66,12 @@ export function nodeStreams(
   const { concat, defer, filter, from, map } = rxjs;
   const feed = new StreamFeed(source, rxjs);
   const picked = <T>(pick: (event: NodeEvent) => T | undefined): Stream<T> =>
-    observableStream(feed.events.pipe(map(pick), filter((value) => value !== undefined)));
+    observableStream(
+      feed.events.pipe(
+        map(pick),
+        filter((value) => value !== undefined),
+      ),
+    );
   // Reading the table and subscribing happen in the same tick, so no change is missed.
   const endpoints = defer(() => concat(from(feed.endpointTable.present()), feed.endpoints));
   return {

@@ -5,6 +5,7 @@
 import { DecodeError } from '../../base/errors.ts';
 import { tryDecode } from '../decoded.ts';
 
+/** The reason why stored data could not be read. It is returned, not thrown. */
 export class FormatFault {
   /** The position of the fault, in bytes from the start of the input. */
   readonly offset: number;
