@@ -171,5 +171,5 @@ it('a failing onReloadFailed callback is reported as a warning', async (t) => {
   });
   t.after(() => tls.close());
   writeFileSync(caFile, 'damaged');
-  await until(() => warned.mock.calls.some((call) => call.arguments[0] === 'onReloadFailed: thrown'));
+  await until(() => warned.mock.calls.some((call) => call.arguments[0] === 'onReloadFailed: thrown (ERR_ASSERTION)'));
 });

@@ -18,6 +18,7 @@ import { ShardFetch, type ShardFetchOptions } from './shard-fetch.ts';
  *
  * While no owner is reachable, a call waits, but not beyond its deadline. It is retried only if no application has seen
  * it, or if its method is listed in `idempotent`.
+ * @throws {InvalidArgumentError} if an option is invalid.
  */
 export function shardCalls(options: Omit<ShardCallsOptions<{ _isSecure(): boolean }>, 'random'>): ShardCalls;
 /** The credentials can come from this package's version of grpc-js, or from your own. */
@@ -27,7 +28,10 @@ export function shardCalls(options: Omit<ShardCallsOptions<{ _isSecure(): boolea
   return new ShardCalls({ ...options, random: new SystemRandom() });
 }
 
-/** Creates a client that sends each HTTP request to the owner of its shard. See {@link ShardFetch.fetch}. */
+/**
+ * Creates a client that sends each HTTP request to the owner of its shard. See {@link ShardFetch.fetch}.
+ * @throws {InvalidArgumentError} if an option is invalid.
+ */
 export function shardFetch(options: Omit<ShardFetchOptions, 'random'>): ShardFetch {
   checkCall(SHARD_FETCH, options);
   return new ShardFetch({ ...options, random: new SystemRandom() });
