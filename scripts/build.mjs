@@ -17,6 +17,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildPackage } from './build-package.mjs';
 import { buildPage } from './build-page.mjs';
+import { writeOptionTypes } from './generate-option-types.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -90,6 +91,7 @@ function reportMissing(tool) {
 /** Resolves with true if the build succeeded. */
 async function build(tsc, isFull) {
   if (isPackageCurrent() && (!isFull || isCurrent(FULL_MARKER, ALL_SOURCES))) return true;
+  await writeOptionTypes();
   const startedAt = new Date();
   if (!compile(tsc, isFull ? '.' : 'scripts/tsconfig.package.json')) return false;
   removeOrphans();

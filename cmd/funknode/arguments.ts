@@ -6,15 +6,10 @@ import { Command, Option } from 'commander';
 import { unlessSecret } from '../../src/base/secret-text.ts';
 import { isBlank } from '../../src/config/missing-values.ts';
 import { nearestName } from '../../src/config/nearest-name.ts';
-import {
-  isSecuritySetting,
-  OPTION_KEYS,
-  type OptionKey,
-  optionMeta,
-  optionName,
-} from '../../src/config/option-table.ts';
+import { isSecuritySetting, OPTION_KEYS, optionMeta, optionName } from '../../src/config/option-table.ts';
 import { parseSwitch } from '../../src/config/option-values.ts';
 import { etcdOption } from './etcd-options.ts';
+import type { OptionKey } from '../../src/config/option-types.ts';
 
 export interface GivenFlag {
   /** The option, or undefined for an etcd option that has no equivalent. */

@@ -1,10 +1,10 @@
 /** Recognizes a configuration that was written for etcd, and warns wherever etcd would read it differently. */
-import type { OptionKey } from '../../src/config/option-table.ts';
 import { parseSwitch } from '../../src/config/option-values.ts';
 import type { GivenFlag } from './arguments.ts';
 import { etcdOption } from './etcd-options.ts';
 import type { Setting } from './etcd-settings.ts';
 import type { FileSetting } from './settings-file.ts';
+import type { OptionKey } from '../../src/config/option-types.ts';
 
 type Layer = ReadonlyMap<OptionKey, Setting>;
 

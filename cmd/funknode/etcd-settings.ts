@@ -1,8 +1,8 @@
 /** Gives etcd's meaning to the settings that were given under etcd's names. */
-import type { OptionKey } from '../../src/config/option-table.ts';
 import { etcdOption } from './etcd-options.ts';
 import { translateUrls } from './etcd-urls.ts';
 import { translateValues } from './etcd-values.ts';
+import type { OptionKey } from '../../src/config/option-types.ts';
 
 export interface Setting {
   readonly value: unknown;

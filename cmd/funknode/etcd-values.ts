@@ -2,9 +2,10 @@
  * Translates values that are valid in etcd for the options that both programs have. It covers Go's syntax, the values
  * with which etcd selects a default, and values outside funknode's ranges. Anything else is left for validation.
  */
-import { type OptionKey, readOption } from '../../src/config/option-table.ts';
+import { readOption } from '../../src/config/option-table.ts';
 import { formatExactDuration } from '../../src/model/text/durations.ts';
 import type { Setting } from './etcd-settings.ts';
+import type { OptionKey } from '../../src/config/option-types.ts';
 
 interface Translation {
   readonly value: string;

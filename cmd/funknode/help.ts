@@ -1,6 +1,7 @@
 /** The help text for `funknode --help` and `--help-all`. This module is loaded only when help is printed. */
 import { Help } from 'commander';
-import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from '../../src/config/option-table.ts';
+import { OPTION_KEYS, optionMeta, optionName } from '../../src/config/option-table.ts';
+import type { OptionKey } from '../../src/config/option-types.ts';
 
 type Item = readonly [term: string, description: string];
 

@@ -1,7 +1,7 @@
 /** Writes the program's log to stderr, as JSON or text. */
 import { type DestinationStream, type Logger as Pino, pino } from 'pino';
 import type { PrettyOptions } from 'pino-pretty';
-import type { LogFormat } from '../../src/config/options/monitoring.ts';
+import type { OptionValues } from '../../src/config/option-types.ts';
 import type { Logger, LogLevel } from '../../src/model/ports/logger.ts';
 import { formatLine, formatMessage } from '../../src/model/text/log-text.ts';
 import { printable, printableJson } from '../../src/model/text/printed-text.ts';
@@ -12,7 +12,7 @@ import { StderrWriter } from './stderr-writer.ts';
 
 export interface LogSettings {
   readonly level: LogLevel;
-  readonly format: LogFormat;
+  readonly format: OptionValues['logFormat'];
   /** Whether stderr is a terminal. */
   readonly isTerminal: boolean;
   /** A directory that receives a copy of the log. */

@@ -15,12 +15,10 @@ import {
   environmentName,
   isSecuritySetting,
   OPTION_KEYS,
-  type OptionKey,
   optionMeta,
   optionName,
   readOption,
 } from '../../src/config/option-table.ts';
-import type { ProgramValues } from '../../src/config/options/program.ts';
 import { type GivenFlag, SPELLINGS } from './arguments.ts';
 import { parseSwitch } from '../../src/config/option-values.ts';
 import { type FileSetting, readSettingsFile } from './settings-file.ts';
@@ -33,6 +31,7 @@ import {
 } from './etcd-differences.ts';
 import { etcdOption } from './etcd-options.ts';
 import { applyEtcdSettings, type Findings, type Setting } from './etcd-settings.ts';
+import type { OptionKey, ProgramValues } from '../../src/config/option-types.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

@@ -4,7 +4,6 @@
  */
 import { isIP } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { NodeConfig } from './node-config.ts';
 import { type IpNetwork, isHostIn } from '../wire/memberlist/network.ts';
 import { ConfigError } from './config-error.ts';
 import { withInterface } from './options/endpoints.ts';
@@ -19,6 +18,7 @@ import {
   describeUnreadyInterfaces,
 } from './host-interface.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
+import type { NodeConfig } from './resolved-config.ts';
 
 /** How long to wait for a network interface to get an address before falling back to a tunnel or loopback. */
 export const ADDRESS_TIMEOUT_MS = 60_000;

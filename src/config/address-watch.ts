@@ -16,7 +16,6 @@ import { isIPv6Address } from '../base/ip-family.ts';
 import { networkInterfaces } from 'node:os';
 import { isSelfAssigned, isZoned } from '../model/endpoint.ts';
 import { errorMessage } from '../model/text/error-text.ts';
-import type { NodeConfig } from './node-config.ts';
 import { followsPeers, usableAddresses } from './peer-network.ts';
 import {
   addressOrder,
@@ -26,6 +25,7 @@ import {
   isOnMachine,
   thisHost,
 } from './host-interface.ts';
+import type { NodeConfig } from './resolved-config.ts';
 
 const POLL_INTERVAL_MS = 1_000;
 /**

@@ -1,8 +1,8 @@
 /** Translates between the addresses that a node listens on and those that it publishes, which differ behind NAT. */
 import { isLoopback, isWildcard } from '../model/endpoint.ts';
 import { type Host, isOnMachine } from './host-interface.ts';
-import type { NodeConfig } from './node-config.ts';
-import type { EndpointValues } from './options/endpoints.ts';
+import type { EndpointValues } from './option-types.ts';
+import type { NodeConfig } from './resolved-config.ts';
 
 /**
  * Returns the host that replaces the interface's address in published endpoints, if any. A gossip address that the

@@ -1,6 +1,6 @@
 /** Removes secrets from the environment of the commands that a node runs. */
-import type { NodeConfig } from './node-config.ts';
 import { environmentName, optionName, SECRET_KEYS } from './option-table.ts';
+import type { NodeConfig } from './resolved-config.ts';
 
 const SECRET_VARIABLES: readonly string[] = [
   ...SECRET_KEYS.map((key) => environmentName(optionName(key))),

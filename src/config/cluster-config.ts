@@ -10,7 +10,6 @@ import type { AbandonedCluster } from '../model/cluster/abandoned-cluster.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { KV_REQUEST_BYTES_MAX } from '../wire/kv/limits.ts';
 import { effectiveRequestBytesMax } from './options/client.ts';
-import type { NodeConfig } from './node-config.ts';
 import { opensEndpoint } from './options/endpoints.ts';
 import { ConfigError } from './config-error.ts';
 import { toRaftConfig } from './options/shards.ts';
@@ -31,6 +30,7 @@ import { memoryLimit } from '../io/platform/memory-limit.ts';
 import { storeQuota } from './store-quota.ts';
 import { readGossipKeys } from './gossip-keys.ts';
 import { mayRunStandIns } from './stand-in-config.ts';
+import type { NodeConfig } from './resolved-config.ts';
 
 /**
  * The heap space to budget for each key in a result. A result is held in several representations before it reaches the

@@ -3,8 +3,8 @@
  * option table.
  */
 import { FunkError } from '../base/errors.ts';
-import type { NodeConfig } from './node-config.ts';
 import { abbreviated } from '../base/abbreviated.ts';
+import type { NodeConfig } from './resolved-config.ts';
 
 const DNS_LABEL_BYTES_MAX = 63;
 /** With `--zeroconf`, the cluster name, kind and node ID share one DNS label: `<cluster>_<kind>_<id>`. */

@@ -1,7 +1,8 @@
 /** Defines the options that a running node can apply on reload. All others require a restart. */
 import { isDeepStrictEqual } from 'node:util';
-import type { NodeConfig } from './node-config.ts';
-import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from './option-table.ts';
+import { OPTION_KEYS, optionMeta, optionName } from './option-table.ts';
+import type { OptionKey } from './option-types.ts';
+import type { NodeConfig } from './resolved-config.ts';
 
 /**
  * The options that take effect on a reload. Keyring and certificate files are also reread, but changing their paths

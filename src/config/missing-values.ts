@@ -1,6 +1,7 @@
 /** Finds settings that are present but have no value. They never mean the default, which may be to run unsecured. */
 import { isPlaceholder } from '../base/placeholders.ts';
-import { isSecuritySetting, type OptionKey } from './option-table.ts';
+import { isSecuritySetting } from './option-table.ts';
+import type { OptionKey } from './option-types.ts';
 
 /** A shell expands the variables in commands, and tags are the application's data. */
 const MAY_HAVE_PLACEHOLDERS: readonly OptionKey[] = ['eventHandler', 'appCheck', 'tag'];

@@ -4,26 +4,16 @@ import { checkCall, fields } from '../base/arguments.ts';
 import { mayContainSecret, unlessSecret } from '../base/secret-text.ts';
 import { DEFAULT_TIMING } from '../model/cluster/timing-steps.ts';
 import { validateShardingConfig, warnShardingConfig } from '../core/sharding/config.ts';
-import type { AgentTiming } from '../model/gossip/agent-event.ts';
 import type { HandlerSpec } from '../model/gossip/handler-spec.ts';
 import { isLoopback } from '../model/endpoint.ts';
 import type { NodeKind } from '../model/node/node-state.ts';
-import type { IpNetwork } from '../wire/memberlist/network.ts';
 import { firstInterface } from './address-wait.ts';
 import { advertisedHost, advertisedInterface } from './advertised-address.ts';
 import { ConfigError } from './config-error.ts';
 import { type Host, type HostInterface, thisHost } from './host-interface.ts';
 import { missingValueProblem } from './missing-values.ts';
 import { nearestName } from './nearest-name.ts';
-import {
-  isSecuritySetting,
-  type NodeOptions,
-  OPTION_KEYS,
-  type OptionKey,
-  optionMeta,
-  type OptionValues,
-  readOption,
-} from './option-table.ts';
+import { isSecuritySetting, OPTION_KEYS, optionMeta, readOption } from './option-table.ts';
 import { findSecrets, unreadSecurityVariables } from './security-sources.ts';
 import { kindOf, openEndpoints, serviceProblems } from './service-node.ts';
 import { compactionProblems, requestSizeWarning } from './options/client.ts';
@@ -31,19 +21,17 @@ import { quotaWarning } from './store-quota.ts';
 import { memoryLimit } from '../io/platform/memory-limit.ts';
 import { isOwnName } from '../io/platform/own-names.ts';
 import { clusterProblems } from './options/cluster.ts';
-import { agentTiming, type CoalescingValues } from './options/coalescing.ts';
+import { agentTiming } from './options/coalescing.ts';
 import {
   advertiseProblems,
   endpointConfig,
-  type EndpointConfig,
-  type EndpointName,
   httpsListenUrl,
   livenessNameWarning,
   ownNameWarning,
   portClashes,
   withoutOwnName,
 } from './options/endpoints.ts';
-import { type EtcdConfig, toEtcdConfig, etcdProblems, type EtcdValues } from './options/etcd.ts';
+import { toEtcdConfig, etcdProblems } from './options/etcd.ts';
 import {
   bootstrapProblems,
   initialClusterWarning,
@@ -51,91 +39,18 @@ import {
   impliedAddress,
   applyCreationOptions,
 } from './options/creation.ts';
-import { type GossipTuning, gossipTuning, type GossipTuningValues, tuningProblems } from './options/gossip-tuning.ts';
-import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
+import { gossipTuning, tuningProblems } from './options/gossip-tuning.ts';
+import { PROGRAM_OPTIONS } from './options/program.ts';
 import { exposureWarning, gossipKeyWarning, gossipProblems, securityProblems } from './options/security.ts';
-import { type SerfRpcConfig, toSerfRpcConfig, serfRpcProblems } from './options/serf-agent.ts';
+import { toSerfRpcConfig, serfRpcProblems } from './options/serf-agent.ts';
 import { LEASE_MS, toRaftConfig, toShardingConfig } from './options/shards.ts';
 import { storageProblems } from './options/storage.ts';
 import { tagProblems } from './options/tags.ts';
 import { etcdTlsProblems } from './options/etcd-tls.ts';
+import type { NodeOptions, OptionKey, OptionValues } from './option-types.ts';
+import type { EndpointConfig, EndpointName, NodeConfig } from './resolved-config.ts';
 
-export { ConfigError, type EndpointConfig, type EndpointName, type HandlerSpec, type NodeOptions };
-
-/** The options that `NodeConfig` exposes only in a derived form, or that only the `funknode` program reads. */
-type HiddenKey =
-  | 'role'
-  | 'interface'
-  | 'advertise'
-  | 'hostsNeverSuspend'
-  | 'lease'
-  | 'noShards'
-  | 'ackTimeout'
-  | 'releaseTimeout'
-  | 'flapHold'
-  | 'restartGrace'
-  | 'livenessInterval'
-  | 'tag'
-  | 'label'
-  | 'cidrsAllowed'
-  | 'eventHandler'
-  | `serfRpc${'Addr' | 'Auth' | 'Open'}`
-  | `${EndpointName}Endpoint${'' | 'Advertise'}`
-  | keyof (EtcdValues & GossipTuningValues & CoalescingValues & Omit<ProgramValues, 'logDir'>);
-
-/** A node's complete, validated settings. Simple options are included as they are, and the others as derived values. */
-export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
-  readonly kind: NodeKind;
-  /** Whether the node is a seed, which may start without any other node to join. */
-  readonly isSeed: boolean;
-  /**
-   * The endpoints that the node opens, which always include gossip. The property keeps this name for compatibility with
-   * released versions. The source tests it with `opensEndpoint`.
-   * @internal
-   */
-  readonly doors: ReadonlySet<EndpointName>;
-  /** The address that the node uses. If the interface has no address yet, this is 127.0.0.1 until the node starts. */
-  readonly interface: HostInterface;
-  /** The `interface` option as it was given, or undefined if the interface is chosen based on the machine's routes. */
-  readonly wantedInterface?: string | undefined;
-  /** The host that is published in place of the interface's address, if there is one. */
-  readonly advertisedHost?: string | undefined;
-  /**
-   * A listen address that was given as an https URL, and therefore requires a certificate.
-   * @internal
-   */
-  readonly httpsUrl?: string;
-  readonly wantsShards: boolean;
-  /** The parent directory of the default data directories: `$XDG_STATE_HOME` or `~/.local/state`. */
-  readonly dataRoot: string;
-  readonly leaseMs: number;
-  /** Whether a cluster that this node creates adapts its timing, which it does unless a timing option was given. */
-  readonly isTimingAdaptive?: boolean;
-  readonly ackTimeoutMs: number;
-  /** If it is absent or 0, a release has 80% of `ackTimeoutMs`. */
-  readonly releaseTimeoutMs?: number;
-  readonly flapHoldMs: number;
-  readonly restartGraceMs: number;
-  /** The settings for a standalone etcd, or undefined if the nodes run Raft themselves. */
-  readonly etcd: EtcdConfig | undefined;
-  readonly livenessIntervalMs: number;
-  readonly tags: ReadonlyMap<string, string>;
-  /** The gossip label, or an empty string for none. */
-  readonly label: string;
-  /** The networks that may take part in gossip. An empty list allows any address. */
-  readonly networksAllowed: readonly IpNetwork[];
-  readonly tuning: GossipTuning;
-  readonly coalescing: AgentTiming;
-  readonly endpoints: Readonly<Record<EndpointName, EndpointConfig>>;
-  /** The Serf agent RPC settings, or undefined if it is disabled. */
-  readonly serfRpc: SerfRpcConfig | undefined;
-  readonly eventHandlers: readonly HandlerSpec[];
-  /**
-   * The reasons to refuse the start if the node turns out to have no certificate.
-   * @internal
-   */
-  readonly problemsIfUnsecured?: readonly string[];
-}
+export { ConfigError, type EndpointConfig, type EndpointName, type HandlerSpec, type NodeConfig, type NodeOptions };
 
 /**
  * Context for programs that read options from flags, the environment and files, such as where each option came from.

@@ -2,101 +2,59 @@
  * Combines the option groups in `options/` into one table. Flags, environment variables, YAML keys, `--help`,
  * `funknode config` and docs/reference/options.md (`npm run docs`) are all derived from it.
  *
- * Each group's file declares the public type of its options (`…Options`), their parsed values (`…Values`) and their
- * table rows. To add an option, change only that file. Its value then appears in `NodeConfig` automatically.
+ * To add an option, add a row to its group. The build derives its types and their comments (`option-types.ts`), and its
+ * value appears in `NodeConfig`.
  */
 import { mayContainSecret } from '../base/secret-text.ts';
 import type { Option, OptionMeta, OptionTable } from './option.ts';
 import { Refusal } from './schema.ts';
-import { ACCESS_OPTIONS, type AccessOptions, type AccessValues } from './options/access.ts';
-import { APPLICATION_OPTIONS, type ApplicationOptions, type ApplicationValues } from './options/application.ts';
-import { CLIENT_OPTIONS, type ClientOptions, type ClientValues } from './options/client.ts';
-import { CLUSTER_OPTIONS, type ClusterOptions, type ClusterValues } from './options/cluster.ts';
-import { COALESCING_OPTIONS, type CoalescingOptions, type CoalescingValues } from './options/coalescing.ts';
-import { ENDPOINT_OPTIONS, type EndpointOptions, type EndpointValues } from './options/endpoints.ts';
-import { ETCD_OPTIONS, type EtcdOptions, type EtcdValues } from './options/etcd.ts';
-import { ETCD_TLS_OPTIONS, type EtcdTlsOptions, type EtcdTlsValues } from './options/etcd-tls.ts';
-import { CREATION_OPTIONS, type CreationOptions, type CreationValues } from './options/creation.ts';
-import { type GossipTuningValues, TUNING_OPTIONS, type TuningOptions } from './options/gossip-tuning.ts';
-import { LIVENESS_OPTIONS, type LivenessOptions, type LivenessValues } from './options/liveness.ts';
-import { MONITORING_OPTIONS, type MonitoringOptions, type MonitoringValues } from './options/monitoring.ts';
-import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
-import { SECURITY_OPTIONS, type SecurityOptions, type SecurityValues } from './options/security.ts';
-import { SERF_AGENT_OPTIONS, type SerfAgentOptions, type SerfAgentValues } from './options/serf-agent.ts';
-import { SHARD_OPTIONS, type ShardOptions, type ShardValues } from './options/shards.ts';
-import { STORAGE_OPTIONS, type StorageOptions, type StorageValues } from './options/storage.ts';
-import { TAG_OPTIONS, type TagOptions, type TagValues } from './options/tags.ts';
-import { THREAD_OPTIONS, type ThreadOptions, type ThreadValues } from './options/thread.ts';
+import { ACCESS_OPTIONS } from './options/access.ts';
+import { APPLICATION_OPTIONS } from './options/application.ts';
+import { CLIENT_OPTIONS } from './options/client.ts';
+import { CLUSTER_OPTIONS } from './options/cluster.ts';
+import { COALESCING_OPTIONS } from './options/coalescing.ts';
+import { ENDPOINT_OPTIONS } from './options/endpoints.ts';
+import { ETCD_OPTIONS } from './options/etcd.ts';
+import { ETCD_TLS_OPTIONS } from './options/etcd-tls.ts';
+import { CREATION_OPTIONS } from './options/creation.ts';
+import { TUNING_OPTIONS } from './options/gossip-tuning.ts';
+import { LIVENESS_OPTIONS } from './options/liveness.ts';
+import { MONITORING_OPTIONS } from './options/monitoring.ts';
+import { PROGRAM_OPTIONS } from './options/program.ts';
+import { SECURITY_OPTIONS } from './options/security.ts';
+import { SERF_AGENT_OPTIONS } from './options/serf-agent.ts';
+import { SHARD_OPTIONS } from './options/shards.ts';
+import { STORAGE_OPTIONS } from './options/storage.ts';
+import { TAG_OPTIONS } from './options/tags.ts';
+import { THREAD_OPTIONS } from './options/thread.ts';
+import type { OptionKey, OptionValues } from './option-types.ts';
 
 export type { OptionMeta };
 
-/** The options for a node. Each option also accepts a string in the same format as its command-line flag. */
-export interface NodeOptions
-  extends TuningOptions,
-    CreationOptions,
-    ApplicationOptions,
-    ClusterOptions,
-    ShardOptions,
-    EtcdOptions,
-    StorageOptions,
-    LivenessOptions,
-    TagOptions,
-    SecurityOptions,
-    EtcdTlsOptions,
-    EndpointOptions,
-    ClientOptions,
-    AccessOptions,
-    SerfAgentOptions,
-    ThreadOptions,
-    CoalescingOptions,
-    MonitoringOptions {}
-
-/** The values of all options. Durations are in milliseconds. */
-export interface OptionValues
-  extends ClusterValues,
-    CreationValues,
-    ShardValues,
-    EtcdValues,
-    StorageValues,
-    LivenessValues,
-    TagValues,
-    SecurityValues,
-    EtcdTlsValues,
-    GossipTuningValues,
-    EndpointValues,
-    ClientValues,
-    ProgramValues,
-    AccessValues,
-    ApplicationValues,
-    SerfAgentValues,
-    ThreadValues,
-    CoalescingValues,
-    MonitoringValues {}
-
-export type OptionKey = keyof OptionValues;
-
-/** Help, `funknode config` and error messages list the options in this order. */
-const TABLE: OptionTable<OptionValues> = {
-  ...CLUSTER_OPTIONS,
-  ...CREATION_OPTIONS,
-  ...SHARD_OPTIONS,
-  ...ETCD_OPTIONS,
-  ...STORAGE_OPTIONS,
-  ...LIVENESS_OPTIONS,
-  ...TAG_OPTIONS,
-  ...SECURITY_OPTIONS,
-  ...ETCD_TLS_OPTIONS,
-  ...TUNING_OPTIONS,
-  ...ENDPOINT_OPTIONS,
-  ...CLIENT_OPTIONS,
-  ...PROGRAM_OPTIONS,
-  ...ACCESS_OPTIONS,
-  ...APPLICATION_OPTIONS,
-  ...SERF_AGENT_OPTIONS,
-  ...THREAD_OPTIONS,
-  ...COALESCING_OPTIONS,
-  ...MONITORING_OPTIONS,
+/** Help, `funknode config` and error messages list the options in this order. A group's key names its types. */
+export const OPTION_GROUPS: Readonly<Record<string, Partial<OptionTable<OptionValues>>>> = {
+  Cluster: CLUSTER_OPTIONS,
+  Creation: CREATION_OPTIONS,
+  Shard: SHARD_OPTIONS,
+  Etcd: ETCD_OPTIONS,
+  Storage: STORAGE_OPTIONS,
+  Liveness: LIVENESS_OPTIONS,
+  Tag: TAG_OPTIONS,
+  Security: SECURITY_OPTIONS,
+  EtcdTls: ETCD_TLS_OPTIONS,
+  Tuning: TUNING_OPTIONS,
+  Endpoint: ENDPOINT_OPTIONS,
+  Client: CLIENT_OPTIONS,
+  Program: PROGRAM_OPTIONS,
+  Access: ACCESS_OPTIONS,
+  Application: APPLICATION_OPTIONS,
+  SerfAgent: SERF_AGENT_OPTIONS,
+  Thread: THREAD_OPTIONS,
+  Coalescing: COALESCING_OPTIONS,
+  Monitoring: MONITORING_OPTIONS,
 };
+
+const TABLE = Object.assign({}, ...Object.values(OPTION_GROUPS)) as OptionTable<OptionValues>;
 
 export const OPTION_KEYS: readonly OptionKey[] = Object.keys(TABLE) as OptionKey[];
 

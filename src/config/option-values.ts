@@ -5,11 +5,15 @@ import { type Endpoint, endpointFault, parseEndpoint } from '../model/endpoint.t
 import { parseDuration } from '../model/text/durations.ts';
 import { type IpNetwork, parseNetwork } from '../wire/memberlist/network.ts';
 import { keyProblem } from '../wire/memberlist/sealing.ts';
-import { Refusal, Schema } from './schema.ts';
+import { Refusal, Schema, type SchemaTypes } from './schema.ts';
 
 /** The default gossip port. */
 export const GOSSIP_PORT = 7946;
 
+const PAIRS: SchemaTypes = {
+  input: 'string | readonly string[] | Readonly<Record<string, string>>',
+  value: 'ReadonlyMap<string, string>',
+};
 const SRV_NAME = /^_[A-Za-z0-9-]+\._(?:tcp|udp)\.[A-Za-z0-9._-]+$/;
 const URL_TEXT = /^https?:\/\/(.*?)\/?$/;
 /** Matches a host name. At least one letter is required, so that IP addresses do not match. */
@@ -30,7 +34,7 @@ export function decimal(low: number, high: number): Schema<number> {
 }
 
 function number(low: number, high: number, isValid: (parsed: number, given: unknown) => boolean): Schema<number> {
-  return new Schema<number>((value) => {
+  return new Schema('number', (value) => {
     const given = typeof value === 'string' && NUMBER.test(value) ? Number(value) : value;
     const isValidNumber = typeof given === 'number' && isValid(given, value);
     return isValidNumber && given >= low && given <= high ? given : new Refusal();
@@ -38,7 +42,7 @@ function number(low: number, high: number, isValid: (parsed: number, given: unkn
 }
 
 export function matching(pattern: RegExp): Schema<string> {
-  return new Schema<string>((value) => {
+  return new Schema('string', (value) => {
     const text = typeof value === 'number' ? String(value) : value;
     return typeof text === 'string' && pattern.test(text) ? text : new Refusal();
   });
@@ -46,7 +50,8 @@ export function matching(pattern: RegExp): Schema<string> {
 
 /** Accepts a path. An empty string is treated as not set. */
 export function pathOrNone(): Schema<string | undefined> {
-  return new Schema<string | undefined>((value) => {
+  const types = { input: 'string', value: 'string | undefined' };
+  return new Schema(types, (value) => {
     if (value === undefined || value === '') return undefined;
     return typeof value === 'string' && !value.includes('\0') ? value : new Refusal();
   });
@@ -54,7 +59,7 @@ export function pathOrNone(): Schema<string | undefined> {
 
 /** Accepts several paths, as a list or separated by commas. */
 export function paths(): Schema<readonly string[]> {
-  return new Schema<readonly string[]>((value) => {
+  return new Schema(listOf('string'), (value) => {
     const parts: readonly unknown[] = Array.isArray(value) ? value : [value ?? ''];
     if (parts.some((part) => typeof part !== 'string')) return new Refusal();
     const all = (parts as readonly string[]).flatMap((part) => part.split(','));
@@ -64,7 +69,8 @@ export function paths(): Schema<readonly string[]> {
 
 /** Accepts a base64 key of 16, 24 or 32 bytes. */
 export function gossipKey(): Schema<Uint8Array> {
-  return new Schema<Uint8Array>((value) => {
+  const types = { input: 'string', value: 'Uint8Array' };
+  return new Schema(types, (value) => {
     const key = typeof value === 'string' ? decodeBase64(value.trim()) : undefined;
     if (key === undefined) return new Refusal('it is not base64; create a key with "funkctl keygen"');
     const problem = keyProblem(key);
@@ -81,7 +87,7 @@ export function parseSwitch(value: unknown): boolean | undefined {
 }
 
 export function toggle(): Schema<boolean> {
-  return new Schema<boolean>((value) => parseSwitch(value) ?? new Refusal());
+  return new Schema('boolean', (value) => parseSwitch(value) ?? new Refusal());
 }
 
 /** Accepts one of `names` or `aliases`, ignoring case. */
@@ -89,7 +95,8 @@ export function choice<Name extends string>(
   names: readonly Name[],
   aliases: Readonly<Record<string, Name>> = {},
 ): Schema<Name> {
-  return new Schema<Name>((value) => {
+  const types = names.map((name) => `'${name}'`).join(' | ');
+  return new Schema(types, (value) => {
     const text = typeof value === 'string' ? value.toLowerCase() : '';
     const found = names.find((name) => name === text);
     if (found !== undefined) return found;
@@ -100,7 +107,8 @@ export function choice<Name extends string>(
 
 /** Accepts a number of milliseconds, or a string such as `150ms`, `2s` or `5m`. */
 export function duration(lowMs: number, highMs: number): Schema<number> {
-  return new Schema<number>((value) => {
+  const types = { input: 'DurationOption', value: 'number' };
+  return new Schema(types, (value) => {
     const ms = typeof value === 'number' ? value : parseDuration(plainText(value));
     if (ms !== undefined && ms >= lowMs && ms <= highMs) return ms;
     const isBare = typeof value === 'string' && /^\d+$/.test(value);
@@ -110,7 +118,8 @@ export function duration(lowMs: number, highMs: number): Schema<number> {
 
 /** Accepts a whole number without a unit, or a duration string. */
 export function countOrDuration(lowMs: number): Schema<number | { readonly ms: number }> {
-  return new Schema<number | { readonly ms: number }>((value) => {
+  const types = { input: 'number | string', value: 'number | { readonly ms: number }' };
+  return new Schema(types, (value) => {
     const text = typeof value === 'number' ? String(value) : plainText(value);
     if (/^\d{1,15}$/.test(text)) return Number(text);
     const ms = parseDuration(text);
@@ -120,7 +129,8 @@ export function countOrDuration(lowMs: number): Schema<number | { readonly ms: n
 
 /** Accepts a fraction such as `0.02`, or a percentage such as `2%`. */
 export function ratio(low: number, high: number): Schema<number> {
-  return new Schema<number>((value) => {
+  const types = { input: 'number | string', value: 'number' };
+  return new Schema(types, (value) => {
     const match = /^(\d+(?:\.\d+)?(?:[eE][-+]?\d+)?)(%?)$/.exec(plainText(value));
     const part = match === null ? Number.NaN : match[2] === '%' ? Number(match[1]) / 100 : Number(match[1]);
     if (part >= low && part <= high) return part;
@@ -143,7 +153,7 @@ export function bindEndpoint(): Schema<Endpoint> {
 
 /** Accepts several listen addresses, as a list or separated by commas. Each must have a host. */
 export function bindEndpoints(): Schema<readonly Endpoint[]> {
-  return new Schema<readonly Endpoint[]>((value) => {
+  return new Schema(listOf('Endpoint'), (value) => {
     const parts = wordsIn(value);
     if (parts instanceof Refusal) return parts;
     const all = parts.filter((part) => part !== '').map((part) => endpoint(parseEndpoint).read(part));
@@ -161,7 +171,8 @@ export function advertisedEndpoint(): Schema<Endpoint> {
  * scheme is dropped, because the cluster determines whether TLS is used. See also `httpsListenUrl`.
  */
 function endpoint(parse: (text: string) => Endpoint | undefined): Schema<Endpoint> {
-  return new Schema<Endpoint>((value) => {
+  const types = { input: 'EndpointOption', value: 'Endpoint' };
+  return new Schema(types, (value) => {
     const [one, ...others] = (Array.isArray(value) ? value : [value]).flatMap((part: unknown) =>
       typeof part === 'string' ? part.split(',') : [part],
     );
@@ -187,7 +198,7 @@ function bracketed(host: string): string {
  * record, or the `http://host:port` URL of a Raft endpoint. A Raft endpoint is queried for its node's gossip address.
  */
 export function joinAddresses(): Schema<readonly string[]> {
-  return new Schema<readonly string[]>((value) => {
+  return new Schema(listOf('string'), (value) => {
     const parts = wordsIn(value);
     if (parts instanceof Refusal) return parts;
     const addresses = parts.filter((part) => part !== '').map((part) => part.replace(/(?<=^https?:.*)\/$/, ''));
@@ -199,7 +210,7 @@ export function joinAddresses(): Schema<readonly string[]> {
 
 /** Accepts URLs of the form `http://host:port` or `https://host:port`, as a list or separated by commas. */
 export function httpAddresses(): Schema<readonly string[]> {
-  return new Schema<readonly string[]>((value) => {
+  return new Schema(listOf('string'), (value) => {
     const parts = wordsIn(value);
     if (parts instanceof Refusal) return parts;
     const addresses = parts.filter((part) => part !== '').map((part) => part.replace(/\/$/, ''));
@@ -235,7 +246,7 @@ function isHttpAddress(text: string): boolean {
 
 /** Accepts networks such as `10.0.0.0/8`, as a list or separated by commas. */
 export function networks(): Schema<readonly IpNetwork[]> {
-  return new Schema<readonly IpNetwork[]>((value) => {
+  return new Schema(listOf('IpNetwork'), (value) => {
     const parts = wordsIn(value);
     if (parts instanceof Refusal) return parts;
     const all: IpNetwork[] = [];
@@ -250,7 +261,7 @@ export function networks(): Schema<readonly IpNetwork[]> {
 
 /** Accepts host names, as a list or separated by commas, and normalizes them to lowercase without a trailing dot. */
 export function hostNames(): Schema<readonly string[]> {
-  return new Schema<readonly string[]>((value) => {
+  return new Schema(listOf('string'), (value) => {
     const parts = wordsIn(value);
     if (parts instanceof Refusal) return parts;
     const names = parts.filter((part) => part !== '').map((part) => part.toLowerCase().replace(/\.$/, ''));
@@ -261,7 +272,7 @@ export function hostNames(): Schema<readonly string[]> {
 
 /** Accepts one script per value. Values are not split at commas, because scripts may contain them. */
 export function handlerSpecs(): Schema<readonly HandlerSpec[]> {
-  return new Schema<readonly HandlerSpec[]>((value) => {
+  return new Schema(listOf('HandlerSpec'), (value) => {
     const specs: HandlerSpec[] = [];
     const items: readonly unknown[] = Array.isArray(value) ? value : [value];
     // In YAML, `- member-join: script` is a map.
@@ -288,7 +299,7 @@ function isJoinAddress(text: string): boolean {
  * key wins.
  */
 export function tagMap(): Schema<ReadonlyMap<string, string>> {
-  return new Schema<ReadonlyMap<string, string>>((value) => {
+  return new Schema(PAIRS, (value) => {
     const keys = (Array.isArray(value) ? value : [value]).filter(isRecord).flatMap((part) => Object.keys(part));
     const ambiguous = keys.find((key) => key.includes('='));
     if (ambiguous !== undefined) return new Refusal(`the key "${ambiguous}" contains "="`);
@@ -306,7 +317,7 @@ export function tagMap(): Schema<ReadonlyMap<string, string>> {
 
 /** Accepts `name=http://host:port` entries, in the same forms as tags. */
 export function namedUrls(name: RegExp): Schema<ReadonlyMap<string, string>> {
-  return new Schema<ReadonlyMap<string, string>>((value) => {
+  return new Schema(PAIRS, (value) => {
     const pairs = pairsIn(value).map((pair): [string, string] => {
       const at = pair.indexOf('=');
       return [
@@ -363,4 +374,8 @@ function continuesValue(pair: string, key: string): boolean {
  */
 function plainText(value: unknown): string {
   return ['string', 'number', 'boolean', 'bigint'].includes(typeof value) ? String(value) : '';
+}
+
+function listOf(item: string): SchemaTypes {
+  return { input: 'string | readonly string[]', value: `readonly ${item}[]` };
 }

@@ -34,7 +34,10 @@ export interface OptionMeta {
     | 'Gossip'
     | 'Endpoints'
     | 'Monitoring';
+  /** What the option does, for the help, the manual and the library's types, which name options instead of flags. */
   readonly text: string;
+  /** Replaces `text` in the library's types, if the option works differently in an embedded node. */
+  readonly libraryText?: string;
   /** Describes the accepted values. Error messages print it after "is not". */
   readonly expected: string;
   /** The name of the value in the help text, or undefined for a switch. */
@@ -50,6 +53,8 @@ export interface OptionMeta {
   readonly isProtective?: boolean;
   /** If true, an empty value in a settings file is treated as not set. */
   readonly mayBeEmpty?: boolean;
+  /** If true, the option needs no sockets, files or other programs, so the nodes of a test cluster accept it. */
+  readonly isSimulated?: boolean;
   /** The reason why the option has no effect, if it is accepted only for compatibility. */
   readonly idle?: string;
   readonly aliases?: readonly OptionAlias[];
@@ -64,7 +69,7 @@ export type OptionTable<Values> = { readonly [Key in keyof Values]: Option<Value
 
 /** The minimum and maximum value. */
 type Range = readonly [low: number, high: number];
-type Described = Pick<OptionMeta, 'group' | 'text' | 'isAdvanced' | 'aliases'>;
+type Described = Omit<OptionMeta, 'expected' | 'valueName' | 'fallback'>;
 
 export function option<Value>(schema: Schema<Value>, meta: OptionMeta): Option<Value> {
   return { schema, meta };

@@ -3,8 +3,8 @@ import { BlockList, isIP } from 'node:net';
 import { isLoopback } from '../model/endpoint.ts';
 import { isHostIn } from '../wire/memberlist/network.ts';
 import { type Candidate, candidates, type Host, isOnMachine } from './host-interface.ts';
-import type { NodeConfig } from './node-config.ts';
 import { withInterface } from './options/endpoints.ts';
+import type { NodeConfig } from './resolved-config.ts';
 
 /** Returns all addresses that the node may use, best first, excluding loopback. */
 export function usableAddresses({ networksAllowed }: NodeConfig, host: Host): readonly Candidate[] {

@@ -1,16 +1,9 @@
 /** Completes a node's security settings from the secret's file and, for an embedded node, from the environment. */
 import { environmentSecrets, misnamedSecretProblem, readSecretFile, type Secrets } from '../io/cluster-secret.ts';
 import { isServiceLink, resembles, wordsAfterPrefix } from '../io/variable-names.ts';
-import {
-  environmentName,
-  isSecuritySetting,
-  OPTION_KEYS,
-  type OptionKey,
-  optionMeta,
-  optionName,
-  type OptionValues,
-} from './option-table.ts';
+import { environmentName, isSecuritySetting, OPTION_KEYS, optionMeta, optionName } from './option-table.ts';
 import { parseSwitch } from './option-values.ts';
+import type { OptionKey, OptionValues } from './option-types.ts';
 
 /** The words that mark a security setting. Only the long ones are recognized despite typos. */
 const SHORT_WORDS: readonly string[] = ['ca', 'cacert', 'cert', 'key', 'keys', 'tls', 'ssl', 'auth', 'psk'];

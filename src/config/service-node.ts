@@ -2,9 +2,9 @@
  * Settings for nodes that only take part in gossip. These are service nodes, which publish a service's endpoints, and
  * seeds, which other nodes use to join.
  */
-import type { EndpointName, NodeConfig, NodeOptions } from './node-config.ts';
-import type { OptionKey, OptionValues } from './option-table.ts';
 import type { NodeKind } from '../model/node/node-state.ts';
+import type { NodeOptions, OptionKey, OptionValues } from './option-types.ts';
+import type { EndpointName, NodeConfig } from './resolved-config.ts';
 
 /** The service name for seeds. clusterfunk uses the same name. */
 export const SEED_SERVICE = 'seed';

@@ -2,7 +2,7 @@
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { TAG_STAND_IN } from '../model/gossip/tags.ts';
 import { declaredVotersMin } from './options/creation.ts';
-import type { EndpointConfig, NodeConfig } from './node-config.ts';
+import type { EndpointConfig, NodeConfig } from './resolved-config.ts';
 
 /**
  * Returns true if the node may run stand-ins. A stand-in's last step is to shrink the cluster, so shrinking must be

@@ -4,7 +4,6 @@
  */
 import type { Socket } from 'node:net';
 import { ConfigError } from '../config/config-error.ts';
-import type { EtcdConfig } from '../config/options/etcd.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { opensEndpoint } from '../config/options/endpoints.ts';
 import type { ClusterInput } from '../core/cluster/messages.ts';
@@ -20,6 +19,7 @@ import type { Logger } from '../model/ports/logger.ts';
 import type { ContainedFailures } from '../model/node/contained-failures.ts';
 import type { AdmitConnection, ConnectionBudget } from '../model/node/connection-budget.ts';
 import { errorMessage } from '../model/text/error-text.ts';
+import type { EtcdConfig } from '../config/resolved-config.ts';
 
 export interface NodeSockets {
   readonly gossip: GossipSockets;

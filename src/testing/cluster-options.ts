@@ -13,6 +13,8 @@ import type { Host } from '../config/host-interface.ts';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../config/node-config.ts';
 import type { AnyLogger } from '../model/ports/logger.ts';
 import type { FunkNode, FunkNodeHooks } from '../node/library/funk-node.ts';
+import { OPTION_KEYS, optionMeta } from '../config/option-table.ts';
+import { type TestClusterOptionKey } from '../config/option-types.ts';
 
 /**
  * The maximum cluster size. It is limited because all nodes share one thread, and the startup cost grows faster than
@@ -24,36 +26,13 @@ export const SIZE_MAX = 100;
  * The supported node options. The others relate to sockets, files, security or external programs, none of which exist
  * in a test cluster.
  */
-const SUPPORTED = [
-  'ackTimeout',
-  'releaseTimeout',
-  'autoCompactionMode',
-  'autoCompactionRetention',
-  'clusterName',
-  'clusterRequestTimeout',
-  'flapHold',
-  'leaderPriority',
-  'lease',
-  'nodeId',
-  'noShards',
-  'quotaBackendBytes',
-  'raftProfile',
-  'restartGrace',
-  'role',
-  'serviceName',
-  'shards',
-  'shardHash',
-  'shardWeight',
-  'tag',
-  'voters',
-  'waitForApp',
-] as const;
+const SUPPORTED: readonly string[] = OPTION_KEYS.filter((key) => optionMeta(key).isSimulated === true).sort();
 
 /**
  * The options that a node in a test cluster supports. Three defaults differ from production: `nodeId` is `node-0`,
  * `node-1` and so on, `flapHold` is 0, and `raftProfile` is `fast`. Fencing tokens and revisions always start at 1.
  */
-export type TestNodeOptions = Pick<NodeOptions, (typeof SUPPORTED)[number]>;
+export type TestNodeOptions = Pick<NodeOptions, TestClusterOptionKey>;
 
 /** Receives a node that has not started yet, and may return the hooks that you would pass to `new FunkNode`. */
 export type NodeSetup = (node: FunkNode) => Omit<FunkNodeHooks<AnyLogger>, 'onReload'> | undefined | void;
@@ -135,5 +114,5 @@ export function resolveTestNodeConfig(options: TestNodeOptions, index: number): 
 }
 
 function isSupported(key: string): boolean {
-  return (SUPPORTED as readonly string[]).includes(key);
+  return SUPPORTED.includes(key);
 }

@@ -7,9 +7,10 @@ import { describe, it } from 'node:test';
 import { inspect } from 'node:util';
 import { configText } from '../../cmd/funknode/commands/config.ts';
 import { resolveSettings } from '../../cmd/funknode/settings.ts';
-import { environmentName, OPTION_KEYS, type OptionKey, optionMeta, optionName } from '../../src/config/option-table.ts';
+import { environmentName, OPTION_KEYS, optionMeta, optionName } from '../../src/config/option-table.ts';
 import { ConfigError, FunkNode, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/index.ts';
 import { loadTestSettings, type TestSources } from './given-settings.ts';
+import type { OptionKey } from '../../src/config/option-types.ts';
 
 const SECRET = 'q0S+0mUuHCvPz3o/7yXh1kq8a2Vd5RgNfJw9TbLcE4I=';
 const GOSSIP_KEY = 'Jx3vT9pQk2LmW8zRb5YcAg==';

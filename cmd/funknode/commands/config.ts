@@ -1,10 +1,11 @@
 /** `funknode config`: prints every setting, its value and where it was set. */
 import { requireKnownInterface } from '../../../src/config/address-wait.ts';
 import type { EndpointName, NodeConfig } from '../../../src/config/node-config.ts';
-import { type OptionKey, optionMeta, optionName, readOption } from '../../../src/config/option-table.ts';
+import { optionMeta, optionName, readOption } from '../../../src/config/option-table.ts';
 import { orderedSettings, resolveSettings, type Settings } from '../settings.ts';
 import { printable, printableJson } from '../../../src/model/text/printed-text.ts';
 import { printedValue } from '../../../src/config/printed-value.ts';
+import type { OptionKey } from '../../../src/config/option-types.ts';
 
 /** Longer values wrap at spaces, so that they do not push the sources of all rows off the screen. */
 const VALUE_COLUMNS = 44;

@@ -5,7 +5,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { EtcdConfig } from '../../../src/config/options/etcd.ts';
 import { ConfigError, type NodeConfig } from '../../../src/config/node-config.ts';
 import { FunkNode } from '../../../src/index.ts';
 import { makeDirectoryDurablySync, writeDurablySync } from '../../../src/io/storage/durable-files.ts';
@@ -14,6 +13,7 @@ import { forceNewCluster, forceNewClusterInEtcd, inspectDirectory } from '../../
 import { describeMember } from '../../../src/model/node/node-location.ts';
 import { printNotice } from '../../terminal.ts';
 import { formatExactDuration } from '../../../src/model/text/durations.ts';
+import type { EtcdConfig } from '../../../src/config/resolved-config.ts';
 
 /** A marker file in the data directory that prevents the option from being applied twice. */
 const DONE_FILE = 'FORCED';

@@ -1,53 +1,7 @@
 /** Options for the application that runs alongside a node, covering its start, its health check and its deployment. */
 import { matching } from '../option-values.ts';
-import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
-
-export interface ApplicationValues {
-  readonly waitForApp: boolean;
-  /** The health check: an `http://…` or `https://…` URL, `heartbeat`, or a command. */
-  readonly appCheck: string | undefined;
-  readonly appCheckInterval: number;
-  readonly appCheckThreshold: number;
-  /** How long the node may be without a lease before `/healthz` fails. 0 disables this check. */
-  readonly healthzLease: number;
-  readonly deployment: string | undefined;
-}
-
-/** The application-related part of {@link NodeOptions}. */
-export interface ApplicationOptions {
-  /**
-   * Makes the node take no shards until the application has published its first endpoint with `setEndpoint`. Call that
-   * once your server is listening, and before `ready`, which waits for shards. Default: false.
-   */
-  readonly waitForApp?: boolean | undefined;
-  /**
-   * A health check for the application. While it fails, this node's shards are moved to other nodes. An `http://` or
-   * `https://` URL must respond with a status below 400. `heartbeat` requires a call to `heartbeat()` between
-   * consecutive checks. Any other string is a command, which must exit with 0. Default: no check.
-   */
-  readonly appCheck?: string | undefined;
-  /**
-   * The interval between health checks, which is also the timeout for each check. Accepts milliseconds or a duration
-   * string, from 100 ms to 10 min. Default: 2 s.
-   */
-  readonly appCheckInterval?: DurationOption | undefined;
-  /**
-   * The number of consecutive failed checks before this node's shards are moved away, from 2 to 100. The same number of
-   * consecutive successful checks brings them back. Default: 3.
-   */
-  readonly appCheckThreshold?: number | undefined;
-  /**
-   * The deployment that this process belongs to, such as a build number. During a rolling update, shards are moved only
-   * off nodes that are stopping, and go to the newest deployment. For numbers, a larger value is newer. For other
-   * names, the most recently seen one is the newest. Default: none.
-   */
-  readonly deployment?: string | number | undefined;
-  /**
-   * Makes `/healthz` fail when the node has been without a lease for this long. Accepts milliseconds or a duration
-   * string, from 0 to 24 h. Default: 0, which disables this check.
-   */
-  readonly healthzLease?: DurationOption | undefined;
-}
+import { countOption, durationOption, option, type OptionTable, switchOption } from '../option.ts';
+import type { ApplicationValues } from '../option-types.ts';
 
 /**
  * Matches a valid health check. It rejects an address without `http://`, which would be run as a command and always
@@ -58,10 +12,15 @@ const CHECK = /^(?![\w.-]+:\d+(?:\/\S*)?$).*\S.*$/;
 export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {
   waitForApp: switchOption(false, {
     group: 'Shards',
+    libraryText:
+      'take no shards until the application has published its first endpoint with `setEndpoint`. Call that once your server is listening, and before `ready`, which waits for shards',
+    isSimulated: true,
     text: 'take no shards until an application has attached to this node with ownShards() or the Own stream. An embedded node waits for the first call to setEndpoint()',
   }),
   appCheck: option(matching(CHECK).optional(), {
     group: 'Shards',
+    libraryText:
+      "health check for the application; while it fails, the node's shards are moved to other nodes. A URL must respond with a status below 400, `heartbeat` requires a call to `heartbeat()` between checks, and a command must exit with 0",
     text: "health check for the application that runs alongside this node; while the check is failing, the node's shards are moved to other nodes",
     expected: 'an http://host:port/path URL, a command, or the word "heartbeat"',
     valueName: 'check',
@@ -76,13 +35,18 @@ export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {
     text: 'number of consecutive checks that must fail before shards are moved off the node; the same number must succeed before they are moved back',
     aliases: [{ name: 'app-check-patience' }],
   }),
-  deployment: option(matching(/^[A-Za-z0-9._+-]{1,64}$/).optional(), {
-    group: 'Shards',
-    text: 'deployment that this node belongs to, such as a build number. During a rolling update, shards move only when their node stops, and they go to nodes in the newest deployment. Higher numbers are newer; non-numeric names are ordered by when they first appear',
-    expected: 'a number, or a name containing only letters, digits, ".", "_", "+" and "-"',
-    valueName: 'name',
-    fallback: 'none',
-  }),
+  deployment: option(
+    matching(/^[A-Za-z0-9._+-]{1,64}$/)
+      .orInput('number')
+      .optional(),
+    {
+      group: 'Shards',
+      text: 'deployment that this node belongs to, such as a build number. During a rolling update, shards move only when their node stops, and they go to nodes in the newest deployment. Higher numbers are newer; non-numeric names are ordered by when they first appear',
+      expected: 'a number, or a name containing only letters, digits, ".", "_", "+" and "-"',
+      valueName: 'name',
+      fallback: 'none',
+    },
+  ),
   healthzLease: durationOption([0, 86_400_000], 0, {
     group: 'Monitoring',
     text: 'make /healthz fail when this node has been without a lease for this long, so that a supervisor restarts the node; 0ms disables this check',

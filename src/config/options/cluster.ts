@@ -1,101 +1,33 @@
 /** Options for naming a node and its cluster, and for configuring Raft. */
-import type { RaftProfile } from '../../core/raft/config.ts';
 import { NAME_PATTERN, type NodeId } from '../../model/ids.ts';
-import type { NodeKind } from '../../model/node/node-state.ts';
 import { mdnsNameProblem } from '../config-error.ts';
-import type { NodeConfig } from '../node-config.ts';
-import type { OptionKey, OptionValues } from '../option-table.ts';
 import { choice, matching, integerInRange } from '../option-values.ts';
 import { option, type OptionTable, switchOption } from '../option.ts';
-import type { Schema } from '../schema.ts';
+import { Schema } from '../schema.ts';
 import { idPrefixOf } from '../service-node.ts';
-
-export interface ClusterOptions {
-  /** The name of the cluster. Nodes with different cluster names do not join each other. Default: `clusterfunk`. */
-  readonly clusterName?: string | undefined;
-  /**
-   * The unique name of this node: at most 64 letters, digits, `-`, `.` and `_`. Default: 16 random hex digits, which
-   * are saved in the data directory.
-   */
-  readonly nodeId?: string | undefined;
-  /**
-   * The node's role. A `voter` (or `primary`) can vote in Raft, a `non-voter` (or `secondary`) follows the log without
-   * voting, and a `non-member` (or `client`) only takes part in gossip and does not own shards. Default: `voter`.
-   */
-  readonly role?: NodeKind | 'primary' | 'secondary' | 'client' | undefined;
-  /**
-   * Makes this a gossip-only node that publishes the endpoints of the named service. It is a `non-member`, its random
-   * ID starts with `svc_`, and it does not open a Raft or liveness endpoint. Default: none.
-   */
-  readonly serviceName?: string | undefined;
-  /**
-   * The address or name of the network interface to use for all sockets and for mDNS. Default: the interface that has
-   * the default route.
-   */
-  readonly interface?: string | undefined;
-  /**
-   * Whether to promote joining nodes to voters as needed, and to replace voters that stop with spare nodes. Default:
-   * true.
-   */
-  readonly autoJoin?: boolean | undefined;
-  /**
-   * The number of voters to maintain: 1, 3, 5 or 7. Three voters tolerate one failure, and five tolerate two.
-   * Default: 5.
-   */
-  readonly voters?: number | undefined;
-  /**
-   * This node's priority for becoming the leader, from -100 to 100. A leader transfers leadership to a healthy voter
-   * with a higher priority. Default: 0.
-   */
-  readonly leaderPriority?: number | undefined;
-  /**
-   * Gives a new cluster a fixed timing. `fast` elects a leader within half a second, but tolerates pauses of only
-   * 0.2 s. `steady` is close to the default. Default: the cluster adapts its timing, or uses `fast` if `lease` is set.
-   */
-  readonly raftProfile?: 'fast' | 'steady' | undefined;
-  /**
-   * Lets the leader serve key-value reads under its lease, without contacting the other voters. Requires
-   * `hostsNeverSuspend`. Default: false.
-   */
-  readonly leaseReads?: boolean | undefined;
-  /**
-   * Confirms that no machine in the cluster is ever suspended. If a machine is suspended, `leaseReads` can return stale
-   * data. Default: false.
-   */
-  readonly hostsNeverSuspend?: boolean | undefined;
-}
-
-export interface ClusterValues {
-  readonly clusterName: string;
-  /**
-   * If undefined, the node uses the ID in its data directory, or generates 16 random hex digits and stores them there.
-   */
-  readonly nodeId: NodeId | undefined;
-  readonly role: NodeKind;
-  /** The value of the `meta.serviceName` tag. If undefined, the cluster name is used. */
-  readonly serviceName: string | undefined;
-  readonly interface: string | undefined;
-  readonly autoJoin: boolean;
-  readonly voters: number;
-  readonly leaderPriority: number;
-  readonly raftProfile: RaftProfile;
-  readonly leaseReads: boolean;
-  readonly hostsNeverSuspend: boolean;
-}
+import type { ClusterValues, OptionKey, OptionValues } from '../option-types.ts';
+import type { NodeConfig } from '../resolved-config.ts';
 
 export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
+
+const NODE_ID: Schema<NodeId> = new Schema(
+  { input: 'string', value: 'NodeId' },
+  (matching(NAME_PATTERN) as Schema<NodeId>).read,
+);
 
 export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   clusterName: option(matching(NAME_PATTERN).default(DEFAULT_CLUSTER_NAME), {
     group: 'Cluster',
+    isSimulated: true,
     text: 'name of the cluster; nodes with a different cluster name cannot join',
     expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',
     valueName: 'name',
     fallback: DEFAULT_CLUSTER_NAME,
     aliases: [{ name: 'initial-cluster-token' }],
   }),
-  nodeId: option((matching(NAME_PATTERN) as Schema<NodeId>).optional(), {
+  nodeId: option(NODE_ID.optional(), {
     group: 'Cluster',
+    isSimulated: true,
     text: 'unique name for this node',
     expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',
     valueName: 'id',
@@ -109,9 +41,12 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
       client: 'non-member',
       writer: 'voter',
       reader: 'non-voter',
-    }).default('voter'),
+    })
+      .orInput("'primary' | 'secondary' | 'client'")
+      .default('voter'),
     {
       group: 'Cluster',
+      isSimulated: true,
       text: 'the node\'s role: "voter" takes part in Raft elections and replication, "non-voter" replicates the Raft log without voting, and "non-member" takes part in gossip only',
       expected: 'voter (primary), non-voter (secondary) or non-member (client)',
       valueName: 'role',
@@ -127,6 +62,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   ),
   serviceName: option(matching(NAME_PATTERN).optional(), {
     group: 'Cluster',
+    isSimulated: true,
     text: 'run as a gossip-only non-member that publishes endpoints under this service name',
     expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',
     valueName: 'name',
@@ -149,6 +85,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
       .default(5),
     {
       group: 'Cluster',
+      isSimulated: true,
       text: 'target number of voters; a cluster tolerates one failure with 3 voters, two with 5, and three with 7',
       expected: '1, 3, 5 or 7',
       valueName: 'count',
@@ -157,6 +94,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   ),
   leaderPriority: option(integerInRange(-100, 100).default(0), {
     group: 'Cluster',
+    isSimulated: true,
     text: "this node's leadership priority; a healthy voter takes over if its priority is higher than the current leader's",
     expected: 'a whole number from -100 to 100',
     valueName: 'number',
@@ -164,6 +102,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   }),
   raftProfile: option(choice(['fast', 'steady']).default('fast'), {
     group: 'Cluster',
+    isSimulated: true,
     text: 'Raft timing profile: "fast" elects a new leader within half a second but tolerates pauses of only 0.2 s, and "steady" is close to the default. Setting it gives a new cluster a fixed timing, which otherwise adapts; change it later with `funkctl timing`',
     expected: 'fast or steady',
     valueName: 'profile',

@@ -5,81 +5,10 @@
 import { isIP } from 'node:net';
 import { type Endpoint, isLoopback, isWildcard, parseEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
-import type { NodeConfig } from '../node-config.ts';
-import type { NodeOptions, OptionKey, OptionValues } from '../option-table.ts';
 import { choice, duration, joinAddresses, namedUrls, integerInRange } from '../option-values.ts';
-import { type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
-
-export interface CreationValues {
-  readonly zeroconf: boolean;
-  /** The addresses to join, in the format that `resolveJoin` accepts. */
-  readonly join: readonly string[];
-  /** The Raft endpoint URL of each initial member, keyed by node ID. It is empty if no nodes are listed. */
-  readonly initialCluster: ReadonlyMap<string, string>;
-  readonly initialClusterState: 'new' | 'existing';
-  readonly useStandaloneEtcd: boolean;
-  readonly minVoters: number | undefined;
-  readonly replacementTimeout: number | undefined;
-  readonly bootstrap: boolean;
-  readonly bootstrapExpect: number | undefined;
-  readonly raiseTokens: boolean;
-}
-
-/** The library options that correspond to {@link CreationValues}. */
-export interface CreationOptions {
-  /**
-   * Whether to discover the cluster by mDNS. If there is no cluster yet, the discovered nodes create one. Default:
-   * false.
-   */
-  readonly zeroconf?: boolean | undefined;
-  /**
-   * The nodes to contact in order to join the cluster. Each is `host`, `host:port`, the name of an SRV record, or the
-   * `http://host:port` URL of a Raft endpoint. Default: none.
-   */
-  readonly join?: string | readonly string[] | undefined;
-  /**
-   * The initial members of the cluster and the URLs of their Raft endpoints, as an object (`{ n1:
-   * 'http://10.0.0.1:2380' }`) or a string (`n1=http://10.0.0.1:2380,…`). Use the same list on each node. The cluster
-   * is created as soon as a majority of these nodes can reach each other. Default: none.
-   */
-  readonly initialCluster?: string | readonly string[] | Readonly<Record<string, string>> | undefined;
-  /**
-   * If set to `existing`, the node only joins a cluster and never creates one, regardless of other options. Default:
-   * `new`.
-   */
-  readonly initialClusterState?: 'new' | 'existing' | undefined;
-  /**
-   * Whether the addresses in `join` refer to an external etcd. This is an alternative to `etcdEndpoints`. Default:
-   * false.
-   */
-  readonly useStandaloneEtcd?: boolean | undefined;
-  /**
-   * The minimum number of voters. Graceful stops never shrink the cluster below this size, but explicitly removing a
-   * node can. With `zeroconf`, a cluster is created only when this many new nodes have found each other. Default: 3 once
-   * the cluster has had three voters on several machines, or if `bootstrapExpect` or `initialCluster` specifies as many.
-   */
-  readonly minVoters?: number | undefined;
-  /**
-   * How long a stopping voter keeps running while a spare node catches up, if its exit would cost the quorum. Accepts 5
-   * s to 1 h. Default: 20 s.
-   */
-  readonly replacementTimeout?: DurationOption | undefined;
-  /**
-   * Creates a new cluster. Set it on one node only, and only for its first start. Otherwise, a node that loses its data
-   * would create a second cluster. Default: false.
-   */
-  readonly bootstrap?: boolean | undefined;
-  /**
-   * Creates a new cluster once this many nodes that are not yet in a cluster have discovered each other. Set it on
-   * every voter, to the total number of voters. Default: none.
-   */
-  readonly bootstrapExpect?: number | undefined;
-  /**
-   * Whether a new cluster derives its first fencing tokens and revision from the current time, so that they exceed those
-   * of a cluster that it replaces. With false, they start at 1. Default: true.
-   */
-  readonly raiseTokens?: boolean | undefined;
-}
+import { option, type OptionTable, switchOption } from '../option.ts';
+import type { CreationValues, NodeOptions, OptionKey, OptionValues } from '../option-types.ts';
+import type { NodeConfig } from '../resolved-config.ts';
 
 const NODE_ID = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
 const VOTERS_MAX = 7;

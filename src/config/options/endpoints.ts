@@ -2,107 +2,10 @@
 import { isIP } from 'node:net';
 import { type Endpoint, formatEndpoint, isLoopback, isWildcard, parseEndpoint } from '../../model/endpoint.ts';
 import type { Host, HostInterface } from '../host-interface.ts';
-import type { NodeConfig } from '../node-config.ts';
-import type { OptionKey, OptionValues } from '../option-table.ts';
 import { advertisedEndpoint, bindEndpoint, GOSSIP_PORT } from '../option-values.ts';
-import { type EndpointOption, type Option, option, type OptionTable } from '../option.ts';
-
-export type EndpointName = 'serf' | 'raft' | 'management' | 'liveness' | 'http' | 'client';
-
-/** An endpoint's listen address, and the address that other nodes use to reach it. */
-export interface EndpointConfig {
-  readonly bind: Endpoint;
-  /**
-   * Whether the port was set explicitly. If an explicit port is in use, startup fails, whereas a default port falls
-   * back to any free port.
-   */
-  readonly isPortSet: boolean;
-  /**
-   * Set for the etcd endpoint if its option names a network address. As in etcd, all clients that can reach it are then
-   * served.
-   * @internal
-   */
-  readonly isOpen?: true;
-  /** The advertised address. Port 0 means the port of the listen address. */
-  readonly advertise: Endpoint;
-  /**
-   * Whether the listen host and the advertised host come from the interface's address, and therefore change with it.
-   */
-  readonly follows?: { readonly bind: boolean; readonly advertise: boolean };
-}
-
-export interface EndpointOptions {
-  /**
-   * The IP address at which other machines reach this node, for example behind NAT. It applies to all endpoints,
-   * including those of entities and `setEndpoint`, unless an endpoint's own option overrides it. A port, if given, is
-   * the gossip port. Default: the `interface` address.
-   */
-  readonly advertise?: EndpointOption | undefined;
-  /**
-   * The listen address for gossip over UDP and TCP, as `host:port` or `:port`. Default: port 7946 on the `interface`
-   * address, or any free port if that one is in use.
-   */
-  readonly serfEndpoint?: EndpointOption | undefined;
-  /**
-   * The advertised address of the gossip endpoint, as `host:port` or `host`. Default: the `advertise` address,
-   * or else the listen address.
-   */
-  readonly serfEndpointAdvertise?: EndpointOption | undefined;
-  /**
-   * The listen address for Raft and shard leases, as `host:port` or `:port`. Default: port 7947 on the `interface`
-   * address, or any free port if that one is in use.
-   */
-  readonly raftEndpoint?: EndpointOption | undefined;
-  /**
-   * The advertised address of the Raft endpoint, as `host:port` or `host`. Default: the `advertise` address,
-   * or else the listen address.
-   */
-  readonly raftEndpointAdvertise?: EndpointOption | undefined;
-  /**
-   * The listen address for `funkctl` and other management clients, as `host:port` or `:port`. Default: port 7948 on the
-   * `interface` address, or any free port if that one is in use.
-   */
-  readonly managementEndpoint?: EndpointOption | undefined;
-  /**
-   * The advertised address of the management endpoint, as `host:port` or `host`. Default: the `advertise` address,
-   * or else the listen address.
-   */
-  readonly managementEndpointAdvertise?: EndpointOption | undefined;
-  /**
-   * The listen address for liveness pings over UDP, as `host:port` or `:port`. Default: port 7949 on the `interface`
-   * address, or any free port if that one is in use.
-   */
-  readonly livenessEndpoint?: EndpointOption | undefined;
-  /**
-   * The advertised address of the liveness endpoint, as `host:port` or `host`. Default: the `advertise` address,
-   * or else the listen address.
-   */
-  readonly livenessEndpointAdvertise?: EndpointOption | undefined;
-  /**
-   * The listen address for metrics, health checks and the console, as `host:port` or `:port`. Default: port 7950 on the
-   * `interface` address, or any free port if that one is in use.
-   */
-  readonly httpEndpoint?: EndpointOption | undefined;
-  /**
-   * The advertised address of the HTTP endpoint, as `host:port` or `host`. Default: the `advertise` address,
-   * or else the listen address.
-   */
-  readonly httpEndpointAdvertise?: EndpointOption | undefined;
-}
-
-export interface EndpointValues {
-  readonly advertise: Endpoint | undefined;
-  readonly serfEndpoint: Endpoint | undefined;
-  readonly serfEndpointAdvertise: Endpoint | undefined;
-  readonly raftEndpoint: Endpoint | undefined;
-  readonly raftEndpointAdvertise: Endpoint | undefined;
-  readonly managementEndpoint: Endpoint | undefined;
-  readonly managementEndpointAdvertise: Endpoint | undefined;
-  readonly livenessEndpoint: Endpoint | undefined;
-  readonly livenessEndpointAdvertise: Endpoint | undefined;
-  readonly httpEndpoint: Endpoint | undefined;
-  readonly httpEndpointAdvertise: Endpoint | undefined;
-}
+import { type Option, option, type OptionTable } from '../option.ts';
+import type { EndpointValues, OptionKey, OptionValues } from '../option-types.ts';
+import type { EndpointConfig, EndpointName, NodeConfig } from '../resolved-config.ts';
 
 /** The default port of each endpoint. The client port is the same as etcd's. */
 export const DEFAULT_PORTS: Readonly<Record<EndpointName, number>> = {
@@ -121,6 +24,8 @@ export const ENDPOINT_OPTIONS: OptionTable<EndpointValues> = {
       .optional(),
     {
       group: 'Endpoints',
+      libraryText:
+        "IP address at which other machines reach this node, for example behind NAT. It applies to all endpoints, including those of entities and `setEndpoint`, unless an endpoint's own option overrides it",
       text: 'IP address at which other machines reach all endpoints of this node (for example, behind NAT or in a container)',
       expected: 'an IP address that other machines can reach, optionally with the gossip port',
       valueName: 'address',

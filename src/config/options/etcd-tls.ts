@@ -1,45 +1,9 @@
 /** The TLS options that are modeled on etcd's: which certificates belong to nodes, and what the etcd port accepts. */
-import type { NodeConfig } from '../node-config.ts';
-import type { OptionKey } from '../option-table.ts';
 import { choice, matching, paths } from '../option-values.ts';
 import { type Option, option, type OptionTable, switchOption } from '../option.ts';
 import { usesBuiltInCa } from './security.ts';
-
-export interface EtcdTlsOptions {
-  /** The PEM file with the CAs that issue nodes' certificates. Default: `caFile`. */
-  readonly peerTrustedCaFile?: string | undefined;
-  /** The PEM file with this node's certificate for all ports except the etcd port. Default: `certFile`. */
-  readonly peerCertFile?: string | undefined;
-  /** The PEM file with the private key for `peerCertFile`. Default: `keyFile`. */
-  readonly peerKeyFile?: string | undefined;
-  /** The common names that a node's certificate may have. Default: the names that nodes announce through gossip. */
-  readonly peerCertAllowedCn?: string | readonly string[] | undefined;
-  /** A node's certificate must be valid for one of these host names or addresses. Default: any. */
-  readonly peerCertAllowedHostname?: string | readonly string[] | undefined;
-  /**
-   * Authenticates clients as etcd does: the etcd port requires a certificate from `caFile`, and any such certificate
-   * has full access until authentication is enabled. Default: false.
-   */
-  readonly clientCertAuth?: boolean | undefined;
-  /** The oldest TLS version that the etcd port accepts. Default: `TLS1.2`. */
-  readonly tlsMinVersion?: 'TLS1.2' | 'TLS1.3' | undefined;
-  /**
-   * The IANA names of the TLS 1.2 cipher suites that the etcd port may use. Default: all with ECDHE and either AES-GCM
-   * or ChaCha20-Poly1305.
-   */
-  readonly cipherSuites?: string | readonly string[] | undefined;
-}
-
-export interface EtcdTlsValues {
-  readonly peerTrustedCaFile: string | undefined;
-  readonly peerCertFile: string | undefined;
-  readonly peerKeyFile: string | undefined;
-  readonly peerCertAllowedCn: readonly string[];
-  readonly peerCertAllowedHostname: readonly string[];
-  readonly clientCertAuth: boolean;
-  readonly tlsMinVersion: 'TLS1.2' | 'TLS1.3';
-  readonly cipherSuites: readonly string[];
-}
+import type { EtcdTlsValues, OptionKey } from '../option-types.ts';
+import type { NodeConfig } from '../resolved-config.ts';
 
 /** Maps the IANA names of the supported TLS 1.2 cipher suites to OpenSSL's names. */
 const CIPHERS: ReadonlyMap<string, string> = new Map(

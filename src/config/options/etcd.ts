@@ -1,54 +1,9 @@
 /** The options for using a standalone etcd instead of Raft. */
-import type { NodeConfig } from '../node-config.ts';
-import type { OptionKey, OptionValues } from '../option-table.ts';
 import { httpAddresses, matching } from '../option-values.ts';
-import { durationOption, type DurationOption, type Option, option, type OptionTable } from '../option.ts';
+import { durationOption, type Option, option, type OptionTable } from '../option.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
-
-export interface EtcdOptions {
-  /**
-   * The URLs of an external etcd to use for electing the leader and storing the shard map, each as `http://host:port`
-   * or `https://host:port`. Default: none, in which case the nodes run Raft themselves.
-   */
-  readonly etcdEndpoints?: string | readonly string[] | undefined;
-  /** The prefix for all keys that the cluster writes to the external etcd. Default: `/funknode/<clusterName>`. */
-  readonly etcdPrefix?: string | undefined;
-  /**
-   * The TTL of the leader's lease in the external etcd, which must be a whole number of seconds. Accepts milliseconds
-   * or a duration string, from 2 s to 1 min. Default: 3 s.
-   */
-  readonly etcdLease?: DurationOption | undefined;
-  /**
-   * The PEM file with the CA certificates used to verify the external etcd. Default: the system CAs and those bundled
-   * with Node.js.
-   */
-  readonly etcdCaFile?: string | undefined;
-  /** The PEM file with the client certificate to present to the external etcd. Default: none. */
-  readonly etcdCertFile?: string | undefined;
-  /** The PEM file with the private key for `etcdCertFile`. Default: none. */
-  readonly etcdKeyFile?: string | undefined;
-}
-
-export interface EtcdValues {
-  /** The etcd URLs. If the list is empty, the nodes run Raft themselves. */
-  readonly etcdEndpoints: readonly string[];
-  readonly etcdPrefix: string | undefined;
-  /** The lease TTL in milliseconds. */
-  readonly etcdLease: number;
-  readonly etcdCaFile: string | undefined;
-  readonly etcdCertFile: string | undefined;
-  readonly etcdKeyFile: string | undefined;
-}
-
-/** The settings for using a standalone etcd. */
-export interface EtcdConfig {
-  readonly endpoints: readonly string[];
-  readonly prefix: string;
-  readonly ttlSeconds: number;
-  readonly caFile: string | undefined;
-  readonly certFile: string | undefined;
-  readonly keyFile: string | undefined;
-}
+import type { EtcdValues, OptionKey, OptionValues } from '../option-types.ts';
+import type { EtcdConfig, NodeConfig } from '../resolved-config.ts';
 
 export const ETCD_OPTIONS: OptionTable<EtcdValues> = {
   etcdEndpoints: option(httpAddresses().default([]), {

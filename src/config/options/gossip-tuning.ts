@@ -8,239 +8,14 @@ import type { SwimConfig, SwimProfile } from '../../core/swim/config.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 import { TAG_SET_BYTES_MAX } from '../../wire/serf/tag-set.ts';
 import { choice, duration, integerInRange } from '../option-values.ts';
-import {
-  countsText,
-  type DurationOption,
-  durationsText,
-  type Option,
-  option,
-  type OptionTable,
-  switchOption,
-} from '../option.ts';
-
-/** Gossip tuning options, which have the same names as in memberlist and Serf. Some defaults depend on `profile`. */
-export interface TuningOptions {
-  /**
-   * Selects the default gossip timing: `lan` for a single site, `wan` for geographically distant sites, or `local` for
-   * a single machine. Default: `lan`.
-   */
-  readonly profile?: SwimProfile | number | string | undefined;
-  /** Disables computing and sending network coordinates. Default: false. */
-  readonly disableCoordinates?: boolean | number | string | undefined;
-  /** Disables the fallback TCP probe for members that do not respond over UDP. Default: false. */
-  readonly disableTcpPings?: boolean | number | string | undefined;
-  /**
-   * If another node has the same name, logs a warning instead of letting the members vote on which node keeps the name.
-   * Default: false.
-   */
-  readonly disableNameResolution?: boolean | number | string | undefined;
-  /** Rejects members whose names contain characters other than letters, digits, dashes and dots. Default: false. */
-  readonly validateNodeNames?: boolean | number | string | undefined;
-  /** Compresses gossip messages when that makes them smaller. Default: true. */
-  readonly gossipCompression?: boolean | number | string | undefined;
-  /**
-   * The interval between gossip probes, each of which checks one member for failure. Accepts milliseconds or a duration
-   * string, from 10 ms to 600 s. Default: 1 s (`wan`: 5 s, `local`: 1 s).
-   */
-  readonly probeInterval?: DurationOption | undefined;
-  /**
-   * How long a probe waits for an ack before indirect probes are sent. Accepts milliseconds or a duration string, from
-   * 1 ms to 600 s. Default: 500 ms (`wan`: 3 s, `local`: 200 ms).
-   */
-  readonly probeTimeout?: DurationOption | undefined;
-  /**
-   * The number of members that are asked to send an indirect probe. The range is 0 to 64. Default: 3 (`wan`: 3,
-   * `local`: 1).
-   */
-  readonly indirectChecks?: number | string | undefined;
-  /**
-   * The multiplier for the time that a suspected member has to refute the suspicion. The timeout is this value × the
-   * probe interval × log10 of the number of members. The range is 1 to 64. Default: 4 (`wan`: 6, `local`: 3).
-   */
-  readonly suspicionMult?: number | string | undefined;
-  /**
-   * The multiplier that extends the suspicion timeout as long as no other member has confirmed the suspicion. The range
-   * is 1 to 64. Default: 6.
-   */
-  readonly suspicionMaxTimeoutMult?: number | string | undefined;
-  /**
-   * The maximum multiplier that a node applies to its probe timing when it detects that it is slow itself. The range is
-   * 1 to 64. Default: 8.
-   */
-  readonly awarenessMaxMultiplier?: number | string | undefined;
-  /**
-   * The interval between gossip messages. Accepts milliseconds or a duration string, from 5 ms to 60 s. Default: 200 ms
-   * (`wan`: 500 ms, `local`: 100 ms).
-   */
-  readonly gossipInterval?: DurationOption | undefined;
-  /**
-   * The number of members that each gossip message is sent to. The range is 1 to 64. Default: 3 (`wan`: 4, `local`: 3).
-   */
-  readonly gossipNodes?: number | string | undefined;
-  /**
-   * How long to keep gossiping to a failed member, so that it can refute its failure. Accepts milliseconds or a
-   * duration string, from 0 ms to 24 h. Default: 30 s (`wan`: 60 s, `local`: 15 s).
-   */
-  readonly gossipToTheDeadTime?: DurationOption | undefined;
-  /**
-   * How long a member's host must refuse connections before the member is considered failed. If set to 0,
-   * failures are detected only through timeouts. Accepts milliseconds or a duration string, from 0 ms to 600 s.
-   * Default: 1 s (`wan`: 2 s, `local`: 1 s).
-   */
-  readonly refusalTime?: DurationOption | undefined;
-  /**
-   * The multiplier for retransmissions. The number of times that each message is sent is this value × log10 of the
-   * number of members. The range is 1 to 64. Default: 4 (`wan`: 4, `local`: 2).
-   */
-  readonly retransmitMult?: number | string | undefined;
-  /**
-   * The interval between full state exchanges with one member over TCP; 0 disables them. Accepts milliseconds or a
-   * duration string, from 0 ms to 24 h. Default: 30 s (`wan`: 60 s, `local`: 15 s).
-   */
-  readonly pushPullInterval?: DurationOption | undefined;
-  /**
-   * The timeout for each operation on a gossip TCP connection. Accepts milliseconds or a duration string, from 10 ms to
-   * 600 s. Default: 10 s (`wan`: 30 s, `local`: 1 s).
-   */
-  readonly tcpTimeout?: DurationOption | undefined;
-  /**
-   * How long a member must have been failed before a node at another address can reclaim its name. 0 means never.
-   * Accepts milliseconds or a duration string, from 0 ms to 24 h. Default: 0 ms.
-   */
-  readonly deadNodeReclaimTime?: DurationOption | undefined;
-  /**
-   * The interval between attempts to reach failed members. Accepts milliseconds or a duration string, from 10 ms to 24
-   * h. Default: 30 s.
-   */
-  readonly reconnectInterval?: DurationOption | undefined;
-  /**
-   * How long a failed member is kept before it is removed. Accepts milliseconds or a duration string, from 0 ms to 720
-   * h. Default: 24 h.
-   */
-  readonly reconnectTimeout?: DurationOption | undefined;
-  /**
-   * How long a member that left is kept before it is removed. Accepts milliseconds or a duration string, from 0 ms to
-   * 720 h. Default: 24 h.
-   */
-  readonly tombstoneTimeout?: DurationOption | undefined;
-  /**
-   * How often members are checked against `reconnectTimeout` and `tombstoneTimeout`. Accepts milliseconds or a duration
-   * string, from 10 ms to 24 h. Default: 15 s.
-   */
-  readonly reapInterval?: DurationOption | undefined;
-  /**
-   * How long join and leave messages are kept for a member that is not known yet. Accepts milliseconds or a duration
-   * string, from 0 ms to 24 h. Default: 300 s.
-   */
-  readonly recentIntentTimeout?: DurationOption | undefined;
-  /**
-   * How long a leaving node tries to send its leave message. Accepts milliseconds or a duration string, from 0 ms to
-   * 600 s. Default: 5 s.
-   */
-  readonly broadcastTimeout?: DurationOption | undefined;
-  /**
-   * How long a leaving node keeps running after it has sent its leave message. Accepts milliseconds or a duration
-   * string, from 0 ms to 600 s. Default: 100 ms.
-   */
-  readonly leavePropagateDelay?: DurationOption | undefined;
-  /** The maximum size of a user event sent by this node, from 1 to 9216 bytes. Default: 512. */
-  readonly userEventSizeLimit?: number | string | undefined;
-  /** The maximum size of a query sent by this node, from 128 to 9216 bytes. Default: 1024. */
-  readonly querySizeLimit?: number | string | undefined;
-  /** The maximum size of a query response, from 128 to 9216 bytes. Default: 1024. */
-  readonly queryResponseSizeLimit?: number | string | undefined;
-  /**
-   * The multiplier for the time that a query collects responses. The timeout is this value × the gossip interval ×
-   * log10 of the number of members. The range is 1 to 1024. Default: 16.
-   */
-  readonly queryTimeoutMult?: number | string | undefined;
-  /**
-   * The maximum total size of a node's tags, from 512 to 128000 bytes. If the tags exceed 512 bytes, gossip carries
-   * only a digest, and funknode members fetch the tags over TCP. Default: 65536.
-   */
-  readonly tagsSizeLimit?: number | string | undefined;
-  /**
-   * How often the length of the gossip queues is checked. Accepts milliseconds or a duration string, from 10 ms to 24
-   * h. Default: 30 s.
-   */
-  readonly queueCheckInterval?: DurationOption | undefined;
-  /** The gossip queue depth that triggers a warning when it is exceeded. The range is 1 to 1048576. Default: 128. */
-  readonly queueDepthWarning?: number | string | undefined;
-  /** The maximum number of messages in a gossip queue. The range is 16 to 1048576. Default: 4096. */
-  readonly maxQueueDepth?: number | string | undefined;
-  /**
-   * If greater than 0, each queue is limited to two messages per member or to this value, whichever is larger, and
-   * `maxQueueDepth` is ignored. The range is 0 to 1048576. Default: 0.
-   */
-  readonly minQueueDepth?: number | string | undefined;
-  /** The maximum size of a UDP packet sent by this node, from 1024 to 65000 bytes. Default: 1400. */
-  readonly udpBufferSize?: number | string | undefined;
-  /**
-   * The size of the buffer of recent user events, measured in Lamport times. The buffer is used to drop duplicates and
-   * to replay events to joining nodes. The range is 16 to 65536. Default: 512.
-   */
-  readonly eventBuffer?: number | string | undefined;
-  /**
-   * The size of the buffer of recent queries, measured in Lamport times. The buffer is used to drop duplicates. The
-   * range is 16 to 65536. Default: 512.
-   */
-  readonly queryBuffer?: number | string | undefined;
-  /** The Serf protocol version, either 4 or 5. Serf agents older than 0.7 require 4. Default: 5. */
-  readonly serfProtocol?: number | string | undefined;
-}
+import { countsText, durationsText, type Option, option, type OptionTable, switchOption } from '../option.ts';
+import type { TuningValues } from '../option-types.ts';
+import type { GossipTuning } from '../resolved-config.ts';
 
 /** The durations and counts whose default depends on the profile. */
-export type GossipTunable =
-  | 'probeInterval'
-  | 'probeTimeout'
-  | 'indirectChecks'
-  | 'suspicionMult'
-  | 'suspicionMaxTimeoutMult'
-  | 'awarenessMaxMultiplier'
-  | 'gossipInterval'
-  | 'gossipNodes'
-  | 'gossipToTheDeadTime'
-  | 'refusalTime'
-  | 'retransmitMult'
-  | 'pushPullInterval'
-  | 'tcpTimeout'
-  | 'deadNodeReclaimTime'
-  | 'reconnectInterval'
-  | 'reconnectTimeout'
-  | 'tombstoneTimeout'
-  | 'reapInterval'
-  | 'recentIntentTimeout'
-  | 'broadcastTimeout'
-  | 'leavePropagateDelay'
-  | 'userEventSizeLimit'
-  | 'querySizeLimit'
-  | 'queryResponseSizeLimit'
-  | 'queryTimeoutMult'
-  | 'tagsSizeLimit'
-  | 'queueCheckInterval'
-  | 'queueDepthWarning'
-  | 'maxQueueDepth'
-  | 'minQueueDepth'
-  | 'udpBufferSize'
-  | 'eventBuffer'
-  | 'queryBuffer'
-  | 'serfProtocol';
-
-export type GossipTuningValues = { readonly [Key in GossipTunable]: number | undefined } & {
-  readonly profile: SwimProfile;
-  readonly disableCoordinates: boolean;
-  readonly disableTcpPings: boolean;
-  readonly disableNameResolution: boolean;
-  readonly validateNodeNames: boolean;
-  readonly gossipCompression: boolean;
-};
-
-/** The settings of the gossip protocol, other than names, addresses and keys. */
-export interface GossipTuning {
-  readonly profile: SwimProfile;
-  readonly swim: Partial<SwimConfig>;
-  readonly serf: Partial<Omit<SerfConfig, 'swim'>>;
-}
+type GossipTunable = {
+  [Key in keyof TuningValues]: number extends TuningValues[Key] ? Key : never;
+}[keyof TuningValues];
 
 interface Tunable {
   readonly of: 'swim' | 'serf';
@@ -486,7 +261,7 @@ const PROFILES: ReadonlyMap<SwimProfile, SerfConfig> = new Map(
   ]),
 );
 
-export const TUNING_OPTIONS: OptionTable<GossipTuningValues> = {
+export const TUNING_OPTIONS: OptionTable<TuningValues> = {
   profile: option(choice(['lan', 'wan', 'local']).default('lan'), {
     group: 'Gossip',
     text: 'gossip timing profile: "lan" for a single site, "wan" for geographically distant sites, or "local" for a single machine',
@@ -506,7 +281,7 @@ export const TUNING_OPTIONS: OptionTable<GossipTuningValues> = {
   ),
   gossipCompression: tuningSwitch(true, 'compress gossip messages when that makes them smaller'),
   ...(Object.fromEntries(Object.entries(TUNABLES).map(([key, tunable]) => [key, numeric(tunable)])) as unknown as Pick<
-    OptionTable<GossipTuningValues>,
+    OptionTable<TuningValues>,
     GossipTunable
   >),
 };
@@ -520,7 +295,7 @@ function numeric(tunable: Tunable): Option<number | undefined> {
   const isTime = unit === 'ms';
   const schema = isTime
     ? duration(low, high).refine(Number.isSafeInteger, 'it must be a whole number of milliseconds')
-    : integerInRange(low, high);
+    : integerInRange(low, high).orInput('string');
   return option(schema.optional(), {
     group: 'Gossip',
     isAdvanced: true,
@@ -548,7 +323,7 @@ function profileValue({ of, setting }: Tunable, profile: SwimProfile): number {
 }
 
 /** Converts the option values to arguments for `serfConfig`. */
-export function gossipTuning(values: GossipTuningValues): GossipTuning {
+export function gossipTuning(values: TuningValues): GossipTuning {
   const set = (of: Tunable['of']): Readonly<Record<string, number>> => {
     const entries = Object.entries(TUNABLES).flatMap(([key, tunable]) => {
       const value = values[key as GossipTunable];
@@ -575,7 +350,7 @@ export function gossipTuning(values: GossipTuningValues): GossipTuning {
 }
 
 /** Reports invalid combinations of tuning options, including values that come from the profile. */
-export function tuningProblems(values: GossipTuningValues, placeOf: (key: GossipTunable) => string): string[] {
+export function tuningProblems(values: TuningValues, placeOf: (key: GossipTunable) => string): string[] {
   const of = (key: GossipTunable): number => values[key] ?? profileValue(TUNABLES[key], values.profile);
   const shown = (key: GossipTunable): string => {
     const value = TUNABLES[key].unit === 'ms' ? formatExactDuration(of(key)) : String(of(key));

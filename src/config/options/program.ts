@@ -5,23 +5,7 @@
 import { duration, pathOrNone, paths } from '../option-values.ts';
 import { countOption, type Option, option, type OptionMeta, type OptionTable, switchOption } from '../option.ts';
 import { Refusal, Schema } from '../schema.ts';
-
-export interface ProgramValues {
-  readonly forceNewCluster: boolean;
-  /** An RFC 3339 timestamp. */
-  readonly tokenFloor: string | undefined;
-  readonly signalUpgrade: boolean;
-  readonly homeDir: string | undefined;
-  readonly logDir: string | undefined;
-  readonly cpuProfileFile: string | undefined;
-  readonly memoryProfileFile: string | undefined;
-  readonly initialObjectConfigFiles: readonly string[];
-  /** The interval in milliseconds. */
-  readonly objectsDumpInterval: number | undefined;
-  readonly maxCallSendMsgSize: number;
-  readonly statusUpdateMaxBatchSize: number;
-  readonly disableAccess: boolean;
-}
+import type { ProgramValues } from '../option-types.ts';
 
 /** The name of the object dump file in the home directory. */
 export const DUMP_FILE = 'running_objects.json';
@@ -34,7 +18,7 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
     text: "create a new cluster from this node's data, with this node as the only voter. Use this option after a majority of the voters has been permanently lost. It takes effect only once per data directory, and only if no other voter responds within 10s; `funknode recover force-new-cluster` is the manual equivalent",
     isAdvanced: true,
   }),
-  tokenFloor: option(new Schema((given) => (isTimestamp(given) ? given : new Refusal())).optional(), {
+  tokenFloor: option(new Schema('string', (given) => (isTimestamp(given) ? given : new Refusal())).optional(), {
     group: 'Discovery',
     text: 'timestamp that --force-new-cluster uses to derive the first fencing tokens; set it if the system clock cannot be trusted',
     expected: 'a timestamp with a time zone, such as 2027-01-31T12:00:00Z',

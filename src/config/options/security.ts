@@ -6,125 +6,29 @@ import { parseSecrets, SECRET_FORM, type Secrets } from '../../io/cluster-secret
 import { isLoopback } from '../../model/endpoint.ts';
 import { parseIpAddress } from '../../wire/memberlist/address.ts';
 import { LABEL_BYTES_MAX } from '../../wire/memberlist/guard.ts';
-import { type IpNetwork, isHostIn } from '../../wire/memberlist/network.ts';
+import { isHostIn } from '../../wire/memberlist/network.ts';
 import { readGossipKeys } from '../gossip-keys.ts';
 import { PENDING_INTERFACE } from '../host-interface.ts';
-import type { NodeConfig } from '../node-config.ts';
-import type { OptionKey, OptionValues } from '../option-table.ts';
 import { choice, gossipKey, matching, networks } from '../option-values.ts';
 import { type Option, option, type OptionAlias, type OptionTable, switchOption } from '../option.ts';
 import { Refusal, Schema } from '../schema.ts';
-import { type EndpointName, opensEndpoint } from './endpoints.ts';
+import { opensEndpoint } from './endpoints.ts';
+import type { OptionKey, OptionValues, SecurityValues } from '../option-types.ts';
+import type { EndpointName, NodeConfig } from '../resolved-config.ts';
 
-type PlainConnections = 'sent' | 'accepted' | 'refused';
-
-export interface SecurityOptions {
-  /**
-   * Secures the cluster with a secret that all of its nodes have at every start. Generate it with
-   * `openssl rand -base64 32`. Default: `FUNKNODE_SECRET`, unless another option secures the node.
-   */
-  readonly secret?: string | undefined;
-  /** The file that contains `secret`. Default: `FUNKNODE_SECRET_FILE`, unless another option secures the node. */
-  readonly secretFile?: string | undefined;
-  /**
-   * Creates a secured cluster, which uses TLS on every port and requires a credential for every request. Set it when
-   * starting the first node for the first time. That node saves a credential for the `root` user where `funkctl` can
-   * find it. Default: false.
-   */
-  readonly secure?: boolean | undefined;
-  /**
-   * The token for joining a secured cluster, or the path of a file that contains it. It is needed only the first time
-   * that a node starts. Default: none.
-   */
-  readonly token?: string | undefined;
-  /**
-   * The PEM file with your own CA's certificates. Nodes and users must present a certificate issued by that CA.
-   * Requires `certFile` and `keyFile`. Default: none.
-   */
-  readonly caFile?: string | undefined;
-  /**
-   * The PEM file with this node's certificate, followed by any intermediate certificates. It is reloaded when it
-   * changes. Default: none.
-   */
-  readonly certFile?: string | undefined;
-  /** The PEM file with the private key for `certFile`. It is reloaded when it changes. Default: none. */
-  readonly keyFile?: string | undefined;
-  /** Enables TLS on the management port only. Requires `certFile` and `keyFile`, without `caFile`. Default: false. */
-  readonly tls?: boolean | undefined;
-  /**
-   * How to treat unencrypted connections while a running cluster migrates to a secret or your own certificates.
-   * With `sent`, the node connects without TLS and accepts connections with or without it. With `accepted`, it connects
-   * with TLS and still accepts both. With `refused`, it allows only TLS. Default: `refused`.
-   */
-  readonly plainConnections?: 'sent' | 'accepted' | 'refused' | undefined;
-  /**
-   * The gossip encryption key: 16, 24 or 32 bytes in base64. Key changes made at run time are lost on restart, so use
-   * `keyringFile` to persist them. Default: no encryption.
-   */
-  readonly encrypt?: string | undefined;
-  /**
-   * The file that contains the gossip encryption keys, as a JSON array of base64 strings with the primary key first.
-   * Key changes are saved to it. It cannot be combined with `encrypt`. Default: no encryption.
-   */
-  readonly keyringFile?: string | undefined;
-  /**
-   * Rejects unencrypted gossip when the node has a key. Disable it only while rolling out encryption. Default: true.
-   */
-  readonly gossipVerifyIncoming?: boolean | undefined;
-  /** Encrypts outgoing gossip when the node has a key. Disable it only while rolling out encryption. Default: true. */
-  readonly gossipVerifyOutgoing?: boolean | undefined;
-  /**
-   * Restricts gossip to nodes that have the same label. The label can be up to 255 bytes long. Serf agents do not have
-   * a label. Default: none.
-   */
-  readonly label?: string | undefined;
-  /** Accepts gossip without the label, for a node behind a proxy that checks and removes it. Default: false. */
-  readonly skipInboundLabelCheck?: boolean | undefined;
-  /**
-   * Restricts gossip to addresses in these networks, such as `10.0.0.0/8`. Default: any address if the node is secured,
-   * and otherwise its own links, private ranges and the addresses in `join`.
-   */
-  readonly cidrsAllowed?: string | readonly string[] | undefined;
-}
-
-export interface SecurityValues {
-  /** The cluster's secret, from any source. A second one is accepted while the secret is being changed. */
-  readonly secret: readonly [string] | readonly [string, string] | undefined;
-  readonly secretFile: string | undefined;
-  /** Creates a secured cluster. It has no effect on a node that already has an identity. */
-  readonly secure: boolean;
-  /**
-   * A secret token, or the path of a file that contains one. It has no effect on a node that already has an identity.
-   */
-  readonly token: string | undefined;
-  readonly caFile: string | undefined;
-  readonly certFile: string | undefined;
-  readonly keyFile: string | undefined;
-  /** Enables TLS on the management port only, if `caFile` is not set. */
-  readonly tls: boolean;
-  /**
-   * The initial migration stage for a node that uses a secret or the user's own certificates. It is ignored if the node
-   * has already advanced to a later stage.
-   */
-  readonly plainConnections: PlainConnections;
-  /** The secret gossip key. */
-  readonly encrypt: Uint8Array | undefined;
-  readonly keyringFile: string | undefined;
-  readonly gossipVerifyIncoming: boolean;
-  readonly gossipVerifyOutgoing: boolean;
-  readonly label: string | undefined;
-  readonly skipInboundLabelCheck: boolean;
-  readonly cidrsAllowed: readonly IpNetwork[];
-}
-
-const SECRETS: Schema<Secrets> = new Schema((value) => {
-  const secrets = typeof value === 'string' ? parseSecrets(value) : '';
-  return typeof secrets === 'string' ? new Refusal(secrets) : secrets;
-});
+const SECRETS: Schema<Secrets> = new Schema(
+  { input: 'string', value: 'readonly [string] | readonly [string, string]' },
+  (value) => {
+    const secrets = typeof value === 'string' ? parseSecrets(value) : '';
+    return typeof secrets === 'string' ? new Refusal(secrets) : secrets;
+  },
+);
 
 export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   secret: option(SECRETS.optional(), {
     group: 'Security',
+    libraryText:
+      'secure the cluster with this secret, which all nodes need at every start; generate it with `openssl rand -base64 32`',
     text: 'secure the cluster with this secret, which all nodes need at every start; generate it with `openssl rand -base64 32`. Set it as FUNKNODE_SECRET or in the settings file. The flag is rejected, because other users can see it in the process list',
     expected: SECRET_FORM,
     valueName: 'secret',
@@ -140,6 +44,8 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
   secure: switchOption(false, {
     group: 'Security',
+    libraryText:
+      'create a secured cluster, with TLS on every port and a credential required for every request. Set it for the initial start of the first node, which saves a credential for `root` where `funkctl` can find it',
     text: 'create a secured cluster, with TLS on every port and a credential required for every request. Use this option for the initial start of the first node, which then prints the command for adding other nodes. On a node that belongs to an existing cluster, this option starts securing that cluster',
   }),
   token: option(matching(/^\S[^\0\n]*$/).optional(), {
@@ -183,7 +89,7 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
   keyringFile: option(matching(/^.+$/).optional(), {
     group: 'Security',
-    text: 'encrypt gossip with the keys in this file, which contains a JSON array with the primary key first; key changes are saved to the file',
+    text: 'encrypt gossip with the keys in this file, which contains a JSON array with the primary key first; key changes are saved to the file. It cannot be combined with --encrypt',
     expected: 'a file',
     valueName: 'file',
     fallback: 'gossip is not encrypted',

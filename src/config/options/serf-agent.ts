@@ -1,58 +1,11 @@
 /** Options for the Serf agent features: RPC, discovery, snapshots and event handlers. */
 import { notTheSecretItself } from '../../base/secret-text.ts';
-import { type Endpoint, formatEndpoint, isLoopback } from '../../model/endpoint.ts';
-import type { HandlerSpec } from '../../model/gossip/handler-spec.ts';
-import type { NodeConfig } from '../node-config.ts';
-import type { OptionKey, OptionValues } from '../option-table.ts';
+import { formatEndpoint, isLoopback } from '../../model/endpoint.ts';
 import { bindEndpoint, handlerSpecs, matching } from '../option-values.ts';
-import { type EndpointOption, option, type OptionTable, switchOption } from '../option.ts';
+import { option, type OptionTable, switchOption } from '../option.ts';
 import type { Schema } from '../schema.ts';
-
-export interface SerfAgentOptions {
-  /**
-   * The listen address for the Serf agent RPC. The `serf` program connects to 127.0.0.1:7373 by default. If only
-   * `:port` is given, the node listens on 127.0.0.1. Default: disabled.
-   */
-  readonly serfRpcAddr?: EndpointOption | undefined;
-  /**
-   * The authentication key that Serf agent RPC clients must send. Default: none, so anyone who can connect can control
-   * the node.
-   */
-  readonly serfRpcAuth?: string | undefined;
-  /** Allows the Serf agent RPC to listen on a non-loopback address without a key. Default: false. */
-  readonly serfRpcOpen?: boolean | undefined;
-  /**
-   * Uses mDNS to find and join Serf agents that were started with this name as their `-discover` option. Default:
-   * disabled.
-   */
-  readonly serfDiscover?: string | undefined;
-  /**
-   * A file where the known members are saved in Serf's snapshot format, so that the node can rejoin through them after
-   * a crash. Default: none.
-   */
-  readonly snapshot?: string | undefined;
-  /** Whether to rejoin through `snapshot` even after a graceful stop. Default: false. */
-  readonly rejoinAfterLeave?: boolean | undefined;
-  /** Shell scripts to run on gossip events, each as `[event,…=]script`, as in a Serf agent. Default: none. */
-  readonly eventHandler?: string | readonly string[] | undefined;
-}
-
-export interface SerfAgentValues {
-  readonly serfRpcAddr: Endpoint | undefined;
-  readonly serfRpcAuth: string | undefined;
-  readonly serfRpcOpen: boolean;
-  readonly serfDiscover: string | undefined;
-  readonly snapshot: string | undefined;
-  readonly rejoinAfterLeave: boolean;
-  readonly eventHandler: readonly HandlerSpec[];
-}
-
-/** The settings for the Serf agent RPC. */
-export interface SerfRpcConfig {
-  readonly bind: Endpoint;
-  /** The key that clients must send, or undefined if no key is required. */
-  readonly authKey: string | undefined;
-}
+import type { OptionKey, OptionValues, SerfAgentValues } from '../option-types.ts';
+import type { NodeConfig, SerfRpcConfig } from '../resolved-config.ts';
 
 const RPC_KEY: Schema<string> = matching(/^\S{1,256}$/).refine(
   (key) => notTheSecretItself(key) === undefined,

@@ -5,74 +5,12 @@ import { type ShardingConfig, shardingConfig } from '../../core/sharding/config.
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shards/shard-settings.ts';
 import { TIMING_PROFILES } from '../../model/cluster/timing.ts';
 import { DEFAULT_TIMING } from '../../model/cluster/timing-steps.ts';
-import type { NodeConfig } from '../node-config.ts';
 import { choice, decimal, duration, ratio } from '../option-values.ts';
-import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
+import { countOption, durationOption, option, type OptionTable, switchOption } from '../option.ts';
 import { DEFAULT_SHARD_HASH } from '../../model/shards/shard-hash.ts';
-import { DEFAULT_SHARD_COUNT, type ShardHash } from '../../model/shards/shard-map.ts';
-
-export interface ShardOptions {
-  /** The number of shards in a new cluster, from 1 to 65535. Default: 10000. */
-  readonly shards?: number | undefined;
-  /**
-   * The hash that maps keys to shards in a new cluster. Choose `crc64` only for clients that compute shards as
-   * clusterfunk does. An existing cluster keeps its hash. Default: `murmur3`.
-   */
-  readonly shardHash?: ShardHash | undefined;
-  /** This node's share of the shards relative to other nodes, from 0.01 to 1000. Default: 1. */
-  readonly shardWeight?: number | undefined;
-  /**
-   * How long a node keeps serving its shards without contact with the leader. It applies to a new cluster, and turns
-   * adaptive timing off. Accepts milliseconds or a duration string, from 300 ms to 1 min. Default: 2700 ms, or 900 ms
-   * with the `fast` profile and 3300 ms with `steady`.
-   */
-  readonly lease?: DurationOption | undefined;
-  /**
-   * How much faster or slower than real time each machine's clock may run, as a fraction from 0 to 0.2 or a percentage
-   * such as `'2%'`. Two clocks may differ by twice as much. It cannot be changed after the cluster is created. Default:
-   * 0.02.
-   */
-  readonly clockDrift?: number | string | undefined;
-  /** Prevents this node from owning any shards. Default: false. */
-  readonly noShards?: boolean | undefined;
-  /**
-   * How long the leader waits for a node to respond to a shard move. A node that takes longer loses its lease and all
-   * its shards. Accepts milliseconds or a duration string, from 50 ms to 1 min. Default: 500 ms.
-   */
-  readonly ackTimeout?: DurationOption | undefined;
-  /**
-   * How long the application may take to release shards that are moving. The node keeps its lease and its other shards
-   * in the meantime, and loses them if the application takes longer. It is never less than 80% of `ackTimeout`. Accepts
-   * milliseconds or a duration string, from 0 to 10 min. Default: 30 s.
-   */
-  readonly releaseTimeout?: DurationOption | undefined;
-  /**
-   * How long to withhold shards from a node that has failed twice within five minutes. Each further failure doubles the
-   * time, and 0 disables this feature. Accepts milliseconds or a duration string, from 0 to 10 min. Default: 5 s.
-   */
-  readonly flapHold?: DurationOption | undefined;
-  /**
-   * How long to reserve a node's shards after it stops gracefully, so that a quick restart does not move any of them.
-   * The shards are not served in the meantime. Accepts milliseconds or a duration string, from 0 to 10 min. Default: 0.
-   */
-  readonly restartGrace?: DurationOption | undefined;
-}
-
-export interface ShardValues {
-  readonly shards: number;
-  /** If undefined, a new cluster uses `murmur3`, and the node accepts an existing cluster's hash without a warning. */
-  readonly shardHash: ShardHash | undefined;
-  /** A weight that was set with `funkctl shards set --weight` takes precedence. */
-  readonly shardWeight: number;
-  /** If undefined, the Raft profile's default applies. */
-  readonly lease: number | undefined;
-  readonly clockDrift: number;
-  readonly noShards: boolean;
-  readonly ackTimeout: number;
-  readonly releaseTimeout: number;
-  readonly flapHold: number;
-  readonly restartGrace: number;
-}
+import { DEFAULT_SHARD_COUNT } from '../../model/shards/shard-map.ts';
+import type { ShardValues } from '../option-types.ts';
+import type { NodeConfig } from '../resolved-config.ts';
 
 /**
  * The default lease duration for each Raft profile, in milliseconds. It is longer than a normal election takes
@@ -86,10 +24,12 @@ export const LEASE_MS: Readonly<Record<RaftProfile, number>> = {
 export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   shards: countOption([1, 65_535], DEFAULT_SHARD_COUNT, {
     group: 'Shards',
+    isSimulated: true,
     text: 'number of shards in a new cluster; change it later with `funkctl shards resize`',
   }),
   shardHash: option(choice(['crc64', 'murmur3']).optional(), {
     group: 'Shards',
+    isSimulated: true,
     text: 'hash that maps keys to shards in a new cluster. Choose crc64 only for clients that compute shards as clusterfunk does. An existing cluster keeps its hash',
     expected: 'crc64 or murmur3',
     valueName: 'hash',
@@ -97,6 +37,7 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
   shardWeight: option(decimal(NODE_WEIGHT_MIN, NODE_WEIGHT_MAX).default(1), {
     group: 'Shards',
+    isSimulated: true,
     text: "this node's share of the shards, relative to other nodes: a node with weight 2 gets twice as many shards as a node with weight 1. A weight set with `funkctl shards set --weight` takes precedence",
     expected: `a number from ${NODE_WEIGHT_MIN} to ${NODE_WEIGHT_MAX}`,
     valueName: 'number',
@@ -104,6 +45,7 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
   lease: option(duration(300, 60_000).optional(), {
     group: 'Shards',
+    isSimulated: true,
     text: 'how long a node keeps serving its shards without contact with the leader. Setting it gives a new cluster a fixed timing, with the elections of --raft-profile fast unless you set that too; change it later with `funkctl timing`',
     expected: 'a duration from 300ms to 60s',
     valueName: 'duration',
@@ -116,21 +58,25 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
     valueName: 'percentage',
     fallback: '2%',
   }),
-  noShards: switchOption(false, { group: 'Shards', text: 'do not assign shards to this node' }),
+  noShards: switchOption(false, { group: 'Shards', isSimulated: true, text: 'do not assign shards to this node' }),
   ackTimeout: durationOption([50, 60_000], 500, {
     group: 'Shards',
+    isSimulated: true,
     text: 'how long the leader waits for a node to respond to a shard move; a node that takes longer loses its lease and all its shards. A long lease can extend it to half the lease, up to 3s',
   }),
   releaseTimeout: durationOption([0, 600_000], 30_000, {
     group: 'Shards',
+    isSimulated: true,
     text: "how long a node's application may take to release shards that are moving, while the node keeps its lease and its other shards; it is never less than 80% of --ack-timeout",
   }),
   flapHold: durationOption([0, 600_000], 5_000, {
     group: 'Shards',
+    isSimulated: true,
     text: 'how long to withhold shards from a node after it fails twice within five minutes. Each further failure doubles the delay, up to eight times this value; 0ms disables the delay',
   }),
   restartGrace: durationOption([0, 600_000], 0, {
     group: 'Shards',
+    isSimulated: true,
     text: "how long to reserve a node's shards after a graceful shutdown, so that they do not move during a quick restart. Requests for those shards wait in the meantime. If set to 0ms, other nodes take over the shards before the node stops",
   }),
 };

@@ -1,33 +1,7 @@
 /** The options that control where a node stores its data. */
-import type { OptionKey } from '../option-table.ts';
 import { matching, pathOrNone } from '../option-values.ts';
 import { option, type OptionTable, switchOption } from '../option.ts';
-
-export interface StorageOptions {
-  /**
-   * The directory for the Raft log, snapshots and the node ID. Default: a subdirectory of the user's state directory
-   * that is not in use by a running node.
-   */
-  readonly dataDir?: string | undefined;
-  /** The directory for a new node's Raft log, for example on a faster disk. Default: inside the data directory. */
-  readonly walDir?: string | undefined;
-  /** Keeps all data in memory and does not write to disk, so the data is lost on restart. Default: false. */
-  readonly inMemory?: boolean | undefined;
-}
-
-export interface StorageValues {
-  /**
-   * If undefined, the node uses the first `<dataRoot>/funknode/<clusterName>/<n>` directory that is not locked by a
-   * running node.
-   */
-  readonly dataDir: string | undefined;
-  /**
-   * A new node stores its log in its own subdirectory of this directory. If undefined, the log is in the data
-   * directory.
-   */
-  readonly walDir: string | undefined;
-  readonly inMemory: boolean;
-}
+import type { OptionKey, StorageValues } from '../option-types.ts';
 
 export const STORAGE_OPTIONS: OptionTable<StorageValues> = {
   dataDir: option(matching(/^.+$/).optional(), {

@@ -14,24 +14,16 @@ import {
   TAG_SERVICE_NAME,
 } from '../../model/gossip/tags.ts';
 import { checkTags } from '../../wire/serf/tag-set.ts';
-import type { NodeConfig } from '../node-config.ts';
-import type { OptionKey } from '../option-table.ts';
 import { tagMap } from '../option-values.ts';
 import { option, type OptionTable } from '../option.ts';
-import type { EndpointName } from './endpoints.ts';
-
-export interface TagOptions {
-  /** The tags that this node publishes by gossip, as an object or as `key=value` strings. Default: none. */
-  readonly tag?: Readonly<Record<string, string>> | readonly string[] | undefined;
-}
-
-export interface TagValues {
-  readonly tag: ReadonlyMap<string, string>;
-}
+import type { OptionKey, TagValues } from '../option-types.ts';
+import type { EndpointName, NodeConfig } from '../resolved-config.ts';
 
 export const TAG_OPTIONS: OptionTable<TagValues> = {
   tag: option(tagMap().default(new Map()), {
     group: 'Cluster',
+    libraryText: 'tags that this node publishes through gossip, as an object or as `key=value` strings',
+    isSimulated: true,
     text: 'tag to publish through gossip, such as zone=a. A comma before another key=value starts the next tag, so set values such as cn=x,dc=y as a map in the settings file',
     expected: 'key=value',
     valueName: 'key=value',

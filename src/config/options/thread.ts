@@ -1,24 +1,13 @@
 /** The option that selects which thread a node runs in. */
 import { choice } from '../option-values.ts';
 import { option, type OptionTable } from '../option.ts';
-
-export type NodeThread = 'own' | 'caller';
-
-export interface ThreadOptions {
-  /**
-   * The thread that the node runs in. `own` uses a worker thread, which your code cannot block. `caller` uses the
-   * calling thread, which needs less memory. Default: `own`.
-   */
-  readonly thread?: NodeThread | undefined;
-}
-
-export interface ThreadValues {
-  readonly thread: NodeThread | undefined;
-}
+import type { ThreadValues } from '../option-types.ts';
 
 export const THREAD_OPTIONS: OptionTable<ThreadValues> = {
   thread: option(choice(['own', 'caller']).optional(), {
     group: 'Monitoring',
+    libraryText:
+      'where the node runs: "own" uses a worker thread, which your code cannot block, and "caller" uses the calling thread, which needs less memory',
     text: 'where the node runs: "own" runs it in a dedicated thread that other code cannot block, and "caller" runs it in the program\'s main thread',
     expected: 'own or caller',
     valueName: 'thread',
