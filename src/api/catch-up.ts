@@ -7,12 +7,8 @@ import { staleBackupText } from '../model/text/recovery-advice.ts';
 /** Resolves when the node has applied every entry that was committed before the call. */
 export async function catchUp(handle: Pick<NodeHandle, 'kv' | 'view'>, options?: CallOptions): Promise<void> {
   try {
-    // A voter before version 0.11.0 sends only its revision, and the stale read waits until this node has reached it.
-    for (const consistency of ['linearizable', 'stale'] as const)
-      await handle.kv(
-        { kind: 'read', query: CATCH_UP_QUERY, consistency },
-        options?.signal && { signal: options.signal },
-      );
+    const read = { kind: 'read', query: CATCH_UP_QUERY, consistency: 'linearizable' } as const;
+    await handle.kv(read, options?.signal && { signal: options.signal });
   } catch (cause) {
     if (!(cause instanceof NoLeaderError)) throw cause;
     throw new NoLeaderError(staleBackupText(handle.view().id, cause.message), { cause });

@@ -42,7 +42,7 @@ const HEAP_BYTES_PER_KEY = 2_048;
 type StartupState = 'followed' | 'yielded' | 'dataDir' | 'hostName' | 'locations' | 'lockedAt' | 'exitedBoot';
 
 /** The settings that only tests change. */
-type TestSetting = 'snapshots' | 'reads' | 'bindsTasks' | 'sliceWork';
+type TestSetting = 'snapshots' | 'reads' | 'oldestPeerReads' | 'bindsTasks' | 'sliceWork';
 
 /** The sharding settings that no option sets. They are constant, or follow from the cluster's timing. */
 type InternalShardingSetting =

@@ -6,7 +6,7 @@ import { Findings } from './findings.ts';
 import { compareStore } from './open-data-sets.ts';
 import { acceptedNames, compareSurfaces, releasedSurfaces, type Section, type Sections } from './surface/surface.ts';
 
-const VERSION = 'ecebc0e';
+const VERSION = 'dc081a2';
 const released: Sections = releasedSurfaces().get(VERSION) ?? {};
 
 /** Returns the findings after one entry of the released API surface is changed or removed. */
@@ -41,13 +41,13 @@ describe('the compatibility check', () => {
 
   it('reports a removed option and a changed default', () => {
     assertNamed(findingsAfter('programs', 'option funknode --voters'), '--voters', 'gone');
-    assertNamed(findingsAfter('programs', 'default voters', '7'), 'default voters: expected 5 as in ecebc0e, got 7');
+    assertNamed(findingsAfter('programs', 'default voters', '7'), 'default voters: expected 5 as in dc081a2, got 7');
   });
 
   it('reports a renamed field, a changed exit code, and a removed route, metric or error code', () => {
     const field = Object.keys(released.protobuf ?? {}).find((name) => name.startsWith('field ')) ?? '';
     assertNamed(findingsAfter('protobuf', field, 'renamed: string'), field, 'renamed');
-    assertNamed(findingsAfter('live', 'exit funkctl: nobody there', '1'), 'expected 3 as in ecebc0e, got 1');
+    assertNamed(findingsAfter('live', 'exit funkctl: nobody there', '1'), 'expected 3 as in dc081a2, got 1');
     assertNamed(findingsAfter('live', 'http /readyz', '404 text/plain'), '/readyz', '404');
     assertNamed(findingsAfter('live', 'metric funknode_kv_keys'), 'metric funknode_kv_keys');
     assertNamed(findingsAfter('errors', 'error code FUNK_BUSY'), 'FUNK_BUSY');

@@ -9,9 +9,8 @@ import { NodeRun, scratchFolder } from './program-runs.ts';
 import { releasedBuildOrSkip } from './released-build.ts';
 
 const WAIT_MS = 120_000;
-/** The latest release whose tags distinguish it from a supported one. */
-const OLD_RELEASE = '0.7.0';
-const REFUSAL = /runs a version of funknode older than 0\.10\.0/;
+const OLD_RELEASE = '0.10.0';
+const REFUSAL = /runs a version of funknode older than 0\.11\.0/;
 
 async function start(t: TestContext, build: Build, name: string, args: readonly string[]): Promise<NodeRun> {
   const node = await NodeRun.create(build, name, [
@@ -50,7 +49,7 @@ for (const role of ['voter', 'non-voter'])
     const args = ['--join', fresh.gossip, '--role', role];
     const old = await start(t, released, 'old', args);
     await until('the leader gives the reason', () => REFUSAL.test(fresh.log) || fresh.log, WAIT_MS);
-    await until('the old node names the version', () => old.log.includes('0.10.0') || old.log, WAIT_MS);
+    await until('the old node names the version', () => old.log.includes('0.11.0') || old.log, WAIT_MS);
     assert.equal(await ownersAt(fresh), 'new');
 
     await upgrade(old, args);

@@ -1,5 +1,5 @@
 /**
- * Tests that the programs in the manual and in examples/ of 0.10.0 compile against this build's tarball and produce the
+ * Tests that the programs in the manual and in examples/ of the oldest peer compile against this build's tarball and produce the
  * same output.
  */
 import { it } from 'node:test';
@@ -10,10 +10,10 @@ import { readPrograms, runProgram } from '../examples/example-programs.ts';
 import { createExampleProject } from '../examples/example-project.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
-import { releasedBuildOrSkip } from './released-build.ts';
+import { OLDEST_PEER, releasedBuildOrSkip } from './released-build.ts';
 
-it('runs the programs that 0.10.0 documented', { skip: skipWithoutNamespaces() }, async (t) => {
-  const released = releasedBuildOrSkip(t, '0.10.0');
+it(`runs the programs that ${OLDEST_PEER} documented`, { skip: skipWithoutNamespaces() }, async (t) => {
+  const released = releasedBuildOrSkip(t, OLDEST_PEER);
   if (released === undefined) return;
   const project = tempDir('released-examples');
   const programs = readPrograms(released.root);

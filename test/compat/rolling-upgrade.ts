@@ -23,12 +23,9 @@ import { freePort } from '../support/ports.ts';
 import { LATEST_RELEASE, OLDEST_PEER, type Release } from './released-build.ts';
 import { checkReplicasAgree } from './replica-agreement.ts';
 
-export const UPGRADES: readonly (readonly [Release, Security])[] = [
-  [OLDEST_PEER, 'plain'],
-  [OLDEST_PEER, 'secured'],
-  [LATEST_RELEASE, 'plain'],
-  [LATEST_RELEASE, 'secured'],
-];
+export const UPGRADES: readonly (readonly [Release, Security])[] = [...new Set([OLDEST_PEER, LATEST_RELEASE])].flatMap(
+  (release) => [[release, 'plain'] as const, [release, 'secured'] as const],
+);
 
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
 const SHARDS = 60;
@@ -199,12 +196,12 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
     requests.away = undefined;
     await calls.callThrough(nodes);
     restarts += 1;
-    await checkKeyShards(findings, released, nodes, credentials);
+    await checkKeyShards(findings, nodes, credentials);
     await checkReplicasAgree(findings, gateways, `restart-${restarts}`);
   };
   await findings.part('every node is upgraded, and one is downgraded', async () => {
     await checkReplicasAgree(findings, gateways, 'released');
-    await checkKeyShards(findings, released, nodes, credentials);
+    await checkKeyShards(findings, nodes, credentials);
     await restart(first, build);
     await restart(second, build);
     await restart(second, released);
@@ -232,12 +229,10 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
 /** The release creates the cluster with its default hash. Every node and a reader must keep using it. */
 async function checkKeyShards(
   findings: Findings,
-  released: Build,
   nodes: readonly RoutedNode[],
   credentials: Credential | undefined,
 ): Promise<void> {
-  const hash = released.manifest.version === '0.10.0' ? 'crc64' : 'murmur3';
-  const expected = KEYS.map((key) => expectedShard(hash, key, SHARDS));
+  const expected = KEYS.map((key) => expectedShard('murmur3', key, SHARDS));
   const moved = (shards: readonly number[]): string[] => KEYS.filter((_, i) => shards[i] !== expected[i]).slice(0, 5);
   for (const node of nodes) {
     const response = await fetch(`http://127.0.0.1:${node.servicePort}/keys/${KEYS.length}`);

@@ -148,16 +148,3 @@ it('the command line accepts the flag names of Easegress', () => {
   for (const argv of [['-f', 'a.yaml'], ['--config-file', 'a.yaml'], ['--config-file=a.yaml']])
     assert.equal(loadTestSettings({ argv }).configFile, 'a.yaml');
 });
-
-describe('app-check-threshold', () => {
-  it('is also accepted under its former name, in every source', () => {
-    for (const word of ['threshold', 'patience']) {
-      const sources = [
-        { argv: [`--app-check-${word}=7`] },
-        { environment: { [`FUNKNODE_APP_CHECK_${word.toUpperCase()}`]: '7' } },
-        { yaml: `app-check-${word}: 7` },
-      ];
-      for (const source of sources) assert.equal(configOf(source).appCheckThreshold, 7, JSON.stringify(source));
-    }
-  });
-});

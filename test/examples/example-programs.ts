@@ -92,14 +92,6 @@ export function readPrograms(root: string): Program[] {
       }),
       ...(/new WebSocketServer\(\{\s+(?:port|host)/u.test(text) && SERVER),
       ...(text.includes("runTasks(node, 'relay'") && { ...SELF_CONTAINED, interruptAfter: 'runs here' }),
-      // The guide of 0.10.0 has this program, which waits for keys.
-      ...(text.includes("runTasks(node, 'tenants', []") && {
-        text: text.replace(
-          'await node.start();',
-          "$&\nawait node.ready();\nawait node.kv.put('shop/tenants/acme', '');",
-        ),
-        interruptAfter: 'connected to acme',
-      }),
       ...(text.includes("schedule('tick'") && { ...SELF_CONTAINED, interruptAfter: 'tick at' }),
     }));
   const names = readdirSync(join(root, 'examples')).filter((name) => name.endsWith('.ts'));

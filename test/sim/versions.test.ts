@@ -59,7 +59,7 @@ describe('a mixed-version cluster', () => {
       form(simulation);
       const old = leaderOf(simulation);
       restart(simulation, old, BASE_FEATURE - 1);
-      mustName(simulation, old, '0.10.0');
+      mustName(simulation, old, '0.11.0');
       const isFollowed = (): boolean => simulation.running().some((one) => simulation.view(one)?.leader === old.nodeId);
       simulation.run(5_000);
       assert.equal(simulation.runUntil(isFollowed, 10_000), undefined);

@@ -2,7 +2,6 @@
 import type { ManagementClient } from '../../../src/client.ts';
 import { type BackupSummary, storeInParts } from '../../../src/io/storage/backup-store.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
-import { staleBackupText } from '../../../src/model/text/recovery-advice.ts';
 import { withReplica } from '../any-node.ts';
 import { isLeaderless } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_TIMED_OUT, ExitError, exitCodeOf } from '../exit-codes.ts';
@@ -37,7 +36,7 @@ async function save(
   timeout.addEventListener('abort', () => aborter.abort(new ExitError(EXIT_TIMED_OUT, TIMED_OUT)));
   try {
     const pieces = client.backup({ signal: aborter.signal, stale });
-    return await storeInParts(file, pieces, stale ? undefined : requireLeader);
+    return await storeInParts(file, pieces);
   } catch (error) {
     // The usual explanation for a missing leader would replace this message, which names `--stale`.
     if (!isLeaderless(error)) throw error;
@@ -45,11 +44,6 @@ async function save(
   } finally {
     process.off('SIGINT', onInterrupt).off('SIGTERM', onInterrupt);
   }
-}
-
-/** A node of version 0.10.0 sends a backup even without a leader, and the first step of an upgrade is a backup. */
-function requireLeader({ ledBy, takenBy }: BackupSummary): void {
-  if (ledBy === '') throw new ExitError(EXIT_REFUSED, staleBackupText(printable(takenBy), 'it has no leader'));
 }
 
 function summarizeBackup(

@@ -33,7 +33,6 @@ export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {
   appCheckThreshold: countOption([2, 100], 3, {
     group: 'Shards',
     text: 'number of consecutive checks that must fail before shards are moved off the node; the same number must succeed before they are moved back',
-    aliases: [{ name: 'app-check-patience' }],
   }),
   deployment: option(
     matching(/^[A-Za-z0-9._+-]{1,64}$/)

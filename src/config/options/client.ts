@@ -119,9 +119,7 @@ export function compactionProblems(values: CompactionValues, placeOf: (key: Opti
   return [`${placeOf('autoCompactionRetention')}: in revision mode, give a number of revisions, not a duration`];
 }
 
-export function autoCompactionOf(
-  values: CompactionValues,
-): AutoCompaction | undefined {
+export function autoCompactionOf(values: CompactionValues): AutoCompaction | undefined {
   const { autoCompactionMode: mode, autoCompactionRetention: given } = values;
   if (given === undefined) return undefined;
   if (typeof given === 'object') return { mode, retention: given.ms };

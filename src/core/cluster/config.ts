@@ -108,6 +108,11 @@ export interface ClusterConfig {
    * value to simulate an older version.
    */
   readonly reads?: number;
+  /**
+   * The highest log feature of the oldest node that is admitted. Default: that of the oldest peer. Tests use a lower value,
+   * so that there are features that an admitted node can lack.
+   */
+  readonly oldestPeerReads?: number;
   /** Whether to enable the task table before any task is declared. A test cluster does, as a new real one would. */
   readonly bindsTasks?: boolean;
   /**

@@ -257,8 +257,6 @@ export class Requests {
     const refuse = (reason: string): void => done(refusal('REFUSED', reason), now, effects);
     const command = ownMember.shardingDriver.sharding.configure(change);
     if (command === undefined || 'problem' in command) return refuse(command?.problem ?? NOT_READY);
-    const endsResize = change.resize?.kind === 'done' || change.resize?.kind === 'abort';
-    if (endsResize) ownMember.features.enable('resize', now, effects);
     ownMember.proposals.submit({ kind: 'shard', bytes: encodeShardCommand(command) }, done, now, effects, (index) => {
       const { settings } = ownMember.shardingDriver.sharding;
       // If two changes are based on the same settings, only the first takes effect.

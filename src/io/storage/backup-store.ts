@@ -116,20 +116,14 @@ function requireUsable<T extends BackupSummary>(
 /** A backup of up to this size can be loaded beside a running node, even on a small machine. */
 const LOADED_BYTES_MAX: number = 16 * 1024 * 1024;
 
-/**
- * Like {@link storeBackup}, but skips the digest of a large store, so that it fits beside a running node. If `check`
- * throws, no file is created.
- */
+/** Like {@link storeBackup}, but skips the digest of a large store, so that it fits beside a running node. */
 export function storeInParts(
   path: string,
   pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-  check?: (backup: BackupSummary) => void,
 ): Promise<BackupSummary> {
-  return storeVerified(path, pieces, (draft) => {
-    const backup = verifyInParts(draft, { keepsKeys: statSync(draft).size <= LOADED_BYTES_MAX });
-    check?.(backup);
-    return backup;
-  });
+  return storeVerified(path, pieces, (draft) =>
+    verifyInParts(draft, { keepsKeys: statSync(draft).size <= LOADED_BYTES_MAX }),
+  );
 }
 
 /**

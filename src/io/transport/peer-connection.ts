@@ -7,7 +7,7 @@ import { BATCH_FRAMES_MAX, encodePeerBatch, encodeUnconfirmedBatch } from '../..
 import { PeerStream } from './peer-stream.ts';
 
 export const EXCHANGE_PATH = '/funk.v1.Peer/Exchange';
-/** The value of an echo. For any other, a sender of 0.10.0 would request an echo with every batch. */
+/** The value of an echo, which is part of the protocol between nodes. */
 export const ECHO_VALUE = 2;
 /** The maximum size of a batched frame. Larger frames are sent separately, because batching would copy them. */
 export const SMALL_FRAME_BYTES_MAX = 4_096;

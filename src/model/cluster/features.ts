@@ -13,7 +13,6 @@ import type { NodeId } from '../ids.ts';
  * - `pause` and `timing`, because a state image has those sections only if a feature is enabled.
  * - `large-store` raises the size limit that all replicas enforce above 512 MiB.
  * - `murmur3` makes that the cluster's shard hash. Only the entry that creates the cluster enables it.
- * - `resize`, without which a leader of 0.10.0 would not renew the epochs at the end of a resize (O-40).
  *
  * `token-floor` covers the entries that raise the fencing tokens: when a cluster is created, or another yields to it.
  * `task-table` covers maps that bind tasks to shards (task-table.ts). A cluster that raises its tokens starts with it.
@@ -65,8 +64,10 @@ export const FEATURES: readonly Feature[] = [
 export const LAST_FEATURE: number = FEATURES.length;
 
 /** The oldest version that can run in a cluster with this one. */
-export const OLDEST_PEER_VERSION = '0.10.0';
+export const OLDEST_PEER_VERSION = '0.11.0';
 /** The highest feature number that {@link OLDEST_PEER_VERSION} supports. A node that advertises less is refused. */
+export const OLDEST_PEER_FEATURE = 15;
+/** The features up to this one can be used without being enabled. An upgraded cluster may lack the later ones. */
 export const BASE_FEATURE = 12;
 
 export function featureNumber(name: FeatureName): number {

@@ -3,7 +3,7 @@ import { CLUSTER_CONTENTS } from './cluster-claim.ts';
 import { TAG_MERGE, TAG_YIELDS } from '../gossip/tags.ts';
 
 const MERGE_MODES = ['eligible', 'creating', 'open', 'ranked', 'closed'] as const;
-/** The version of the rules for comparing claims. Only 0.10.0 reads it. */
+/** The version of the rules for comparing claims. No supported node reads it, but it keeps its place in the tag. */
 const RULES_VERSION = 2;
 
 /**

@@ -25,7 +25,7 @@ export interface EntityRecord {
 
 export interface EntityPage {
   readonly records: readonly EntityRecord[];
-  /** If a list has reached its limit, the `after` that continues it. Versions up to 0.10.0 omit it. */
+  /** If a list has reached its limit, the `after` that continues it. */
   readonly next?: string | undefined;
 }
 

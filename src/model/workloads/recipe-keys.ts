@@ -34,8 +34,7 @@ export function formatDue(due: number): string {
 
 /**
  * Follows the ID in the name of a dead letter that is set aside. A dead letter's name is its key in `failed/` and
- * `errors/`. That is normally its ID, but it must make way for a later item with the same ID, because versions up to
- * 0.10.0 overwrite those keys when that item fails.
+ * `errors/`. That is its ID, unless another dead letter has the same one.
  */
 export const ASIDE_MARK = '\0#';
 const REVISION_DIGITS = 16;

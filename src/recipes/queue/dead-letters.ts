@@ -7,7 +7,7 @@ import type { KeyValue, Revision, StoreOperation } from '../../model/kv/kv.ts';
 import { asideName, type DeadLetterIdentity, identifyDeadLetter } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { IdInUseError } from '../errors.ts';
-import { created, deleting, firstIn, getting, putting, reading, unchanged } from '../store/store.ts';
+import { deleting, firstIn, getting, putting, reading, unchanged } from '../store/store.ts';
 import { BATCH_PARTS_MAX } from '../store/write-batches.ts';
 import type { QueueSettings } from './queue-delivery.ts';
 import { isUnusedId, itemIdFromKey, type QueueKeys } from './queue-keys.ts';
@@ -76,19 +76,14 @@ export async function removeDeadLetter(context: Context, keys: QueueKeys, letter
   if (moved !== undefined) await removeDeadLetter(context, keys, moved);
 }
 
-/**
- * Renames the dead letter that was stored under the plain ID at the revision, by default the current one. If an older
- * worker has overwritten it since, it is recovered from the store's history.
- */
-export async function setAside(context: Context, keys: QueueKeys, id: string, revision: Revision = 0): Promise<void> {
-  const [item] = (await context.store.read(reading(keys.failed + id, { revision }))).kvs;
+/** Renames the dead letter that is stored under the plain ID, if there is one. */
+async function setAside(context: Context, keys: QueueKeys, id: string): Promise<void> {
+  const [item] = (await context.store.read(reading(keys.failed + id))).kvs;
   if (item === undefined) return;
-  const [log] = (await context.store.read(reading(keys.errors + id, { revision }))).kvs;
+  const [log] = (await context.store.read(reading(keys.errors + id))).kvs;
   const name = asideName({ id, failedAt: item.modRevision });
   const copying = [putting(keys.failed + name, item.value), putting(keys.errors + name, log?.value ?? EMPTY_BYTES)];
-  if (await context.write([unchanged(item.key, item.modRevision)], [...deletingAt(keys, id), ...copying])) return;
-  // A key that was overwritten keeps its create revision, unlike one that was retried, removed or set aside.
-  await context.write([created(item.key, item.createRevision)], copying);
+  await context.write([unchanged(item.key, item.modRevision)], [...deletingAt(keys, id), ...copying]);
 }
 
 /** Reads dead letters in one request. A result is undefined if its dead letter is no longer stored under that name. */

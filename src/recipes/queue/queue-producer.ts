@@ -9,7 +9,7 @@ import { StoreRefusedError } from '../errors.ts';
 import { isOverLimit, writeAlone, writeInTurn } from '../ordered-writes.ts';
 import { isUnusedId, type QueueKeys, queueKeys, timerKey } from './queue-keys.ts';
 import { puttingItem } from './queue-log.ts';
-import { encodeText, firstIn, putting, reading } from '../store/store.ts';
+import { encodeText, putting } from '../store/store.ts';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, type Committed, type LaneWrite } from '../store/write-batches.ts';
 import { STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
 
@@ -35,8 +35,6 @@ export interface NewItem {
 export interface Addition {
   /** Undefined if the response was lost. */
   readonly added: boolean | undefined;
-  /** Whether the item may have been added while a dead letter had its ID. */
-  readonly mayReuseId: boolean;
   readonly revision: Revision;
 }
 
@@ -166,13 +164,12 @@ export class QueueProducer {
 
   #onAdded(members: readonly Pending[], { starts }: Batch, { revision, results }: Committed): void {
     this.#batchItemsMax = Math.min(BATCH_PARTS_MAX, 2 * this.#batchItemsMax);
-    for (const [at, { item, turn, resolve }] of members.entries()) {
+    for (const [at, { turn, resolve }] of members.entries()) {
       const start = starts[at];
       const result = start === undefined ? false : results[start];
       turn.end();
       const added = result && (result.kind !== 'txn' || result.succeeded);
-      const deadLetter = result && result.kind === 'txn' ? firstIn(result.results.at(-1)) : undefined;
-      resolve({ added, mayReuseId: added === undefined ? item.mayBeDuplicate : deadLetter !== undefined, revision });
+      resolve({ added, revision });
     }
   }
 
@@ -208,7 +205,6 @@ export class QueueProducer {
       due === undefined
         ? puttingItem(keys, id, value, rank)
         : [putting(timerKey(keys, due, id), value), putting(keys.delayed + id, encodeText(`${due}`.padEnd(padding)))];
-    success.push({ kind: 'range', ...reading(keys.failed + id, { keysOnly: true }) });
     // The conditions are nested, so that a duplicate does not fail its batch. With the padding, they also make a
     // delayed item's request larger than the one that later moves it, so an item that is too large is rejected now.
     return [{ kind: 'txn', compares: isUnusedId(keys, id), success, failure: [] }];

@@ -29,7 +29,7 @@ import { checkBacklog } from '../ordered-writes.ts';
 import { errorReporter } from '../failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from '../follow.ts';
 import { retryDuringOutage } from '../store/outage-retry.ts';
-import { type DeadLetter, listDeadLetters, removeDeadLetter, retryDeadLetter, setAside } from './dead-letters.ts';
+import { type DeadLetter, listDeadLetters, removeDeadLetter, retryDeadLetter } from './dead-letters.ts';
 import type { ItemAttempt, QueueSettings } from './queue-delivery.ts';
 import { QueueDispatcher } from './queue-dispatcher.ts';
 import { checkDuplicate } from './queue-duplicates.ts';
@@ -341,11 +341,7 @@ export class Queue implements AsyncIterable<QueueItem> {
 
   async #write(item: NewItem): Promise<Addition> {
     CLEARS.find(this.#context, this.name)?.stopSharing();
-    const addition = await this.#context.guardCall(PRODUCERS.get(this.#context, this.name).add(item));
-    // The item has been added, so the call must not fail. Only a worker of version 0.10.0 or earlier needs this write.
-    if (addition.mayReuseId)
-      await setAside(this.#context, this.#settings.keys, item.id, addition.revision).catch(() => undefined);
-    return addition;
+    return await this.#context.guardCall(PRODUCERS.get(this.#context, this.name).add(item));
   }
 
   /** Items that are due in the same millisecond are ordered by ID, so an item may have to take the next one. */

@@ -34,12 +34,8 @@ export function readClaim(reader: ByteReader): ClusterClaim {
   if (count > REPLACED_MAX) throw new DecodeError(`a cluster claim lists too many replaced clusters: ${count}`);
   const replaces = Array.from({ length: count }, () => readId(reader, isClusterId));
   const yieldsTo = readOptionalId(reader, isClusterId);
-  const contents = reader.left === 0 ? undefined : CLUSTER_CONTENTS[reader.u8()];
-  // In 0.10.0, the claim ends here, and epochs are log indexes.
-  const tokens =
-    reader.left === 0
-      ? { highestEpoch: mapIndex, revision: 0 }
-      : { highestEpoch: reader.varint(), revision: reader.varint() };
+  const contents = CLUSTER_CONTENTS[reader.u8()];
+  const tokens = { highestEpoch: reader.varint(), revision: reader.varint() };
   const claim = { clusterId, isLed, voters, learners, hasKeys, mapIndex, ...tokens, lowestEpoch, replaces, yieldsTo };
   return contents === undefined ? claim : { ...claim, contents };
 }

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { it } from 'node:test';
 import { openBuild } from '../../compat/build.ts';
-import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { PACKAGE } from '../support/shop-processes.ts';
 import { OperatedCluster } from './support/operated-cluster.ts';
 
@@ -109,15 +108,4 @@ it('reports tasks that have left a process, lists that disagree, and a stored se
   assert.doesNotMatch(metrics, /feed-\d/);
   for (const set of ['relay', 'feeds', 'later']) await cluster.ctl(`tasks pause ${set}`);
   await cluster.expect('check', /^FUNKNODE OK/);
-});
-
-it('names a process of 0.10.0', async (t) => {
-  const released = releasedBuildOrSkip(t, '0.10.0');
-  if (released === undefined) return;
-  await using cluster = new OperatedCluster(false);
-  await cluster.start('n1', { others: { relay: 4 } }, {}, released.root);
-  await cluster.start('n2', { others: { relay: 4 } });
-  const expected =
-    /^exit code 1: [\s\S]*unknown[\s\S]*n1 has not reported its tasks \(its version cannot report tasks\)/;
-  await cluster.expect('tasks ls relay', expected, { at: 'n2' });
 });

@@ -1,12 +1,12 @@
-/** Upgrades processes with tasks from 0.10.0, whose tasks all run on the shards of their keys. */
+/** Upgrades processes with tasks node by node, and from 0.10.0, whose tasks all run on the shards of their keys. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { releasedBuildOrSkip } from '../../compat/released-build.ts';
+import { OLDEST_PEER, releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { BUILD, NAMES, TaskDeployment } from './support/task-deployment.ts';
 
 for (const isSecured of [false, true])
-  it(`upgrades a ${isSecured ? 'secured' : 'plain'} cluster from 0.10.0`, async (t) => {
-    const released = releasedBuildOrSkip(t, '0.10.0');
+  it(`upgrades a ${isSecured ? 'secured' : 'plain'} cluster from ${OLDEST_PEER}`, async (t) => {
+    const released = releasedBuildOrSkip(t, OLDEST_PEER);
     if (released === undefined) return;
     const deployment = new TaskDeployment(t, { minVoters: 3 });
     const plan = { sets: { relay: 12, monitor: NAMES, a: 1, b: 1, c: 1 }, stopMs: 200 };
@@ -31,3 +31,18 @@ for (const isSecured of [false, true])
     assert.equal(deployment.counts(4)[3], 0);
     deployment.assertExclusive();
   });
+
+it('enables the task table in a stopped cluster of 0.10.0', async (t) => {
+  const released = releasedBuildOrSkip(t, '0.10.0');
+  if (released === undefined) return;
+  const deployment = new TaskDeployment(t, { minVoters: 3 });
+  const plan = { sets: { relay: 12 } };
+  const nodes = [0, 1, 2];
+  for (const node of nodes) await deployment.start(node, plan, {}, released);
+  await deployment.whenRunning(12);
+  await deployment.funkctl(['check'], /OK +voters: 1 of 3/, released);
+  await Promise.all(nodes.map((node) => deployment.end(node, 'SIGTERM')));
+  await Promise.all(nodes.map((node) => deployment.start(node, plan, {}, BUILD)));
+  await deployment.whenSpread([4, 4, 4], 'relay');
+  deployment.assertExclusive();
+});

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import * as fc from 'fast-check';
 import { utf8 } from '../../../src/base/bytes.ts';
 import type { FailedItem, Queue } from '../../../src/recipes.ts';
-import { deleting, putting } from '../../../src/recipes/store/store.ts';
+import { putting } from '../../../src/recipes/store/store.ts';
 import { budget } from '../../budget.ts';
 import { FakeWorld } from '../fake-world.ts';
 
@@ -51,7 +51,7 @@ describe('a dead letter', () => {
     assert.equal(items.map(({ id }) => id).join(), 'c,b,a');
   });
 
-  it('is not overwritten if the producer of the next item has died before setting it aside', async () => {
+  it('is not overwritten by the next item with its ID', async () => {
     await using world = new FakeWorld();
     const { queue } = open(world);
     await putAndFail(queue, 'a', 'old');
@@ -59,27 +59,6 @@ describe('a dead letter', () => {
     await (await queue.take()).fail('no new');
     assert.deepEqual(await failedIn(queue), ['a old no old', 'a new no new']);
   });
-
-  for (const answersLost of [0, 1])
-    it(`survives an older worker that fails the next item at once, with ${answersLost} lost responses`, async (t) => {
-      await using world = new FakeWorld();
-      const { queue, connection } = open(world);
-      await putAndFail(queue, 'a', 'old');
-      const txn = connection.txn.bind(connection);
-      t.mock.method(connection, 'txn', async (...args: Parameters<typeof txn>) => {
-        const result = await txn(...args);
-        if (world.store.keys.has(`${PREFIX}items/a`))
-          world.store.apply([
-            putting(`${PREFIX}failed/a`, utf8('new')),
-            putting(`${PREFIX}errors/a`, utf8('{"attempts":1,"error":"no new"}')),
-            deleting(`${PREFIX}items/a`),
-          ]);
-        return result;
-      });
-      connection.answersLost = answersLost;
-      await queue.put('new', { id: 'a' });
-      assert.deepEqual(await failedIn(queue), ['a old no old', 'a new no new']);
-    });
 
   it('is listed however many there are', async () => {
     await using world = new FakeWorld();

@@ -8,7 +8,7 @@ import type { ClusterOutcome, ClusterRequest } from '../../../src/core/cluster/m
 import type { ClusterEffect } from '../../../src/core/cluster/messages.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../../../src/core/liveness/config.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../../src/model/endpoint.ts';
-import { LAST_FEATURE } from '../../../src/model/cluster/features.ts';
+import { LAST_FEATURE, BASE_FEATURE } from '../../../src/model/cluster/features.ts';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
 import type { RecoveredLog } from '../../../src/model/cluster/log.ts';
 import type { NodeEvent } from '../../../src/model/node/node-event.ts';
@@ -435,6 +435,7 @@ export class Simulation implements ProcessHost {
       clusterName: CLUSTER_NAME,
       kind: machine.kind,
       reads: machine.reads,
+      oldestPeerReads: BASE_FEATURE,
       creation: {
         isZeroconf: founders === undefined,
         isBootstrap: false,

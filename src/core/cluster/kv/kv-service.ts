@@ -50,7 +50,6 @@ import {
 } from './pending-requests.ts';
 import { type ForwardedStoreRequest, toForwardedStoreRequest } from './store-requests.ts';
 import { featureNumber } from '../../../model/cluster/features.ts';
-import { nodeIdOf } from '../../../model/ids.ts';
 
 /** The maximum number of pending requests. Additional requests are rejected as BUSY (raft.md 6.3). */
 const WAITING_MAX = 5_000;
@@ -445,10 +444,6 @@ export class KvService {
     }
     const to = isInGroup ? replica.raft?.leader : this.#outsideTarget(open, now);
     if (to === undefined || to === self) return false;
-    if (hasLongKey(request) && (this.#context.peers.peer(to)?.reads ?? LONG_KEYS) < LONG_KEYS) {
-      this.#pending.respond(open.caller, invalid(`${LONG_KEY}, but ${nodeIdOf(to)} runs an older version: upgrade it`));
-      return true;
-    }
     const isGuarded = isStale && !mayRegress && !needsVoter;
     this.#forwarding.forward(isGuarded ? this.#monotonic.forForwarding(open) : open, to, now, effects);
     return true;

@@ -14,6 +14,7 @@ import {
   type FeatureName,
   type FeatureState,
   LAST_FEATURE,
+  OLDEST_PEER_FEATURE,
   OLDEST_PEER_VERSION,
 } from '../../../model/cluster/features.ts';
 import { type MemberId, type NodeId, nodeIdOf, type RequestId, type Term } from '../../../model/ids.ts';
@@ -98,6 +99,10 @@ export class Features {
     return this.#context.config.reads ?? LAST_FEATURE;
   }
 
+  get #oldest(): number {
+    return this.#context.config.oldestPeerReads ?? OLDEST_PEER_FEATURE;
+  }
+
   /** Returns true if the reply belongs to a proposal from this component. */
   onRaftReply(requestId: RequestId, outcome: RaftOutcome): boolean {
     if (requestId !== this.#proposing) return false;
@@ -107,7 +112,7 @@ export class Features {
 
   /** The feature level that a node must support to participate in the cluster. */
   get needed(): number {
-    return Math.max(BASE_FEATURE, ...this.#pending(), this.#context.ownMember.replica.state.highestFeature);
+    return Math.max(this.#oldest, ...this.#pending(), this.#context.ownMember.replica.state.highestFeature);
   }
 
   /** Returns true if the log may contain entries that the member cannot read. */
@@ -121,7 +126,7 @@ export class Features {
     if (!this.isLockedOut(member)) return undefined;
     const since = this.#firstVersionWith(this.needed);
     const node = this.#context.locations.describe(nodeIdOf(member));
-    if (this.#lacksBase(member))
+    if (this.#isTooOld(member))
       return (
         `node ${node} runs a version of funknode older than ${OLDEST_PEER_VERSION}, which cannot run in a cluster with ` +
         `this node: install version ${since} or newer on that node, and on all others that are as old`
@@ -157,16 +162,16 @@ export class Features {
     return false;
   }
 
-  /** Returns false, and tells the sender which version it needs, if it lacks a base feature. */
+  /** Returns false, and tells the sender which version it needs, if it is older than the oldest peer. */
   acceptsFrame({ from, message }: PeerFrame, effects: ClusterEffect[]): boolean {
-    if (!this.#lacksBase(from)) return true;
+    if (!this.#isTooOld(from)) return true;
     this.#report(from, effects);
     if (message.kind !== 'response') this.#sendRefusal(from, effects);
     return false;
   }
 
-  #lacksBase(member: MemberId): boolean {
-    return (this.#context.peers.peer(member)?.reads ?? BASE_FEATURE) < BASE_FEATURE;
+  #isTooOld(member: MemberId): boolean {
+    return (this.#context.peers.peer(member)?.reads ?? this.#oldest) < this.#oldest;
   }
 
   #sendRefusal(member: MemberId, effects: ClusterEffect[]): void {
@@ -230,7 +235,7 @@ export class Features {
   }
 
   #firstVersionWith(number: number): string {
-    return number <= BASE_FEATURE ? OLDEST_PEER_VERSION : (this.#known[number - 1]?.since ?? '');
+    return number <= this.#oldest ? OLDEST_PEER_VERSION : (this.#known[number - 1]?.since ?? '');
   }
 
   #pending(): readonly number[] {

@@ -1,8 +1,6 @@
 /** Reads what each process knows about its task sets. */
-import { status } from '@grpc/grpc-js';
 import { withTimeLimit } from '../../../api/abortable.ts';
 import { OutcomeUnknownError } from '../../../api/handle-errors.ts';
-import { ForwardedRefusal } from '../../../api/management/errors.ts';
 import { isExpectedError } from '../../../api/management/status.ts';
 import type { LocalTaskPage__Output } from '../../../gen/funk/v1/LocalTaskPage.ts';
 import type { TasksRequest } from '../../../gen/funk/v1/TasksRequest.ts';
@@ -82,6 +80,5 @@ export async function readProcesses(
 
 function explainFailure(error: unknown): string {
   if (!isExpectedError(error)) throw error;
-  const isOld = error instanceof ForwardedRefusal && error.status === status.UNIMPLEMENTED;
-  return isOld ? 'its version cannot report tasks' : errorMessage(error);
+  return errorMessage(error);
 }

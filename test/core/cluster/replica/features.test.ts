@@ -65,17 +65,17 @@ class Harness {
   #peers: readonly Peer[] = [peer(SELF)];
   #now = 1;
 
-  constructor() {
+  constructor(config: { readonly oldestPeerReads?: number } = { oldestPeerReads: BASE_FEATURE }) {
     this.replica = createReplica(OURS, {
       features: { isWithheld: () => false },
       onRaftReply: (requestId: RequestId, outcome: RaftOutcome) => this.features.onRaftReply(requestId, outcome),
     });
     const peers = {
       all: () => this.#peers,
-      peer: (node: string) => this.#peers.find((one) => one.node === node),
+      peer: (node: string) => this.#peers.find((one) => one.node === node || one.member === node),
       hasLeft: (member: MemberId) => this.#left.has(member),
     };
-    this.features = new Features(fakeContext({ config: {}, peers, ownMember: { self: SELF, replica: this.replica } }));
+    this.features = new Features(fakeContext({ config, peers, ownMember: { self: SELF, replica: this.replica } }));
     const log = logOfNewCluster(SELF, { clusterName: 'home', createdMs: 1, shardCount: 4 });
     this.replica.open(SELF, log, 1, this.#effects);
     this.run();
@@ -221,7 +221,7 @@ describe('a node whose version supports some features but not the newest', () =>
     const replica = { state: { features: new Set([1, NEW + 1]), highestFeature: NEW + 1 } };
     const peers = { peer: () => peer(B) };
     const router = { send: (_to: MemberId, message: PeerMessage) => sent.push(message) };
-    const features = new Features(fakeContext({ peers, router, ownMember: { self: SELF, replica } }), known);
+    const features = new Features(fakeContext({ config: { oldestPeerReads: BASE_FEATURE }, peers, router, ownMember: { self: SELF, replica } }), known);
     assert.deepEqual([features.mayFollow(B, NEW + 1, []), features.mayFollow(B, NEW, [])], [true, false]);
     assert.deepEqual(sent, [{ kind: 'response', id: 0, response: { kind: 'tooOld', since: '9.0.0' } }]);
     features.onTooOld('0.9.0', 100);
@@ -308,4 +308,11 @@ describe('the replicated state with a feature enabled', () => {
     assert.deepEqual(applyEntry(state, entry(1, Uint8Array.of(200, 1, 2, 3))), { kind: 'nothing' });
     assert.deepEqual([state.appliedIndex, state.digest(new Uint8Array())], [1, before]);
   });
+});
+
+it('a node of 0.10.0 is refused, although the cluster has not enabled any newer feature', () => {
+  const bench = new Harness({}).gossip(peer(B, { reads: 12 }), peer(C, { reads: 15 }));
+  assert.match(bench.features.problemOf(B) ?? '', /older than 0\.11\.0.* install version 0\.11\.0 or newer/);
+  assert.equal(bench.features.problemOf(C), undefined);
+  assert.equal(bench.features.states()[0]?.isOn, false);
 });
