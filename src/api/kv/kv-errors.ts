@@ -71,7 +71,7 @@ export function doneOrError(response: KvResponse): KvDone | Error {
 export function storeError(response: Exclude<StoreResponse, { kind: 'done' }>): Error {
   if (response.kind === 'unknown') return new OutcomeUnknownError(response.reason);
   const { code, reason } = response;
-  if (code === 'INVALID' || code === 'OLD_MEMBER') return new RefusedError(reason);
+  if (code === 'INVALID') return new RefusedError(reason);
   return code === 'NO_SPACE' ? new StoreFullError(reason) : refusalError(code, reason);
 }
 

@@ -67,12 +67,7 @@ export type StoreResponse =
    */
   | { readonly kind: 'unknown'; readonly reason: string; readonly isCommitted?: true };
 
-export type StoreRefusal =
-  | KvRefusal
-  | 'INVALID'
-  | 'NO_SPACE'
-  /** From a leader of 0.10.0 that does not know the version of every member. The reason identifies the member. */
-  | 'OLD_MEMBER';
+export type StoreRefusal = KvRefusal | 'INVALID' | 'NO_SPACE';
 
 export interface WatchRequest extends KeyRange {
   /** The first revision to report, which may be in the future. 0 means the next revision. */

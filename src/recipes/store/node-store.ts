@@ -31,7 +31,7 @@ import {
 
 const BACKOFF_MS = 50;
 const BACKOFF_MS_MAX = 1_000;
-const TRANSIENT: readonly StoreRefusal[] = ['NO_LEADER', 'BUSY', 'NOT_A_MEMBER', 'STOPPED', 'OLD_MEMBER'];
+const TRANSIENT: readonly StoreRefusal[] = ['NO_LEADER', 'BUSY', 'NOT_A_MEMBER', 'STOPPED'];
 /** The recipes recognize these refusals by etcd's messages. */
 const ETCD_MESSAGES: Readonly<Partial<Record<StoreRefusal, string>>> = {
   NO_SPACE: STORE_ERRORS.noSpace,

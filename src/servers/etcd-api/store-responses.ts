@@ -73,7 +73,6 @@ const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefine
   STORAGE_FULL: ['resourceExhausted', STORE_ERRORS.noSpace],
   NOT_A_MEMBER: ['unavailable', 'etcdserver: unhealthy cluster'],
   STOPPED: ['unavailable', 'etcdserver: server stopped'],
-  OLD_MEMBER: ['unavailable', 'etcdserver: not capable'],
 };
 
 /**
@@ -91,8 +90,6 @@ export function responseToEtcdError(response: Exclude<StoreResponse, { kind: 'do
   if (response.kind === 'unknown') return new EtcdError('unavailable', 'etcdserver: request timed out', reason);
   if (isResultLimitText(reason)) return new EtcdError('invalidArgument', `etcdserver: ${reason}`);
   const [code, text] = REFUSALS[response.code] ?? [codeOf(reason), reason];
-  // The operator has to act on this reason, which names the nodes to upgrade, and `etcdctl` does not print trailers.
-  if (response.code === 'OLD_MEMBER') return new EtcdError(code, `${text}: ${reason}`);
   return new EtcdError(code, text, text === reason ? undefined : reason);
 }
 

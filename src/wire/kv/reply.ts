@@ -30,15 +30,7 @@ const STATE_REFUSALS: readonly KvStateRefusal[] = [
   'INVALID',
   'NO_SPACE',
 ];
-const REFUSALS: readonly (KvRefusal | 'OLD_MEMBER')[] = [
-  'NO_LEADER',
-  'BUSY',
-  'TOO_LARGE',
-  'STORAGE_FULL',
-  'NOT_A_MEMBER',
-  'STOPPED',
-  'OLD_MEMBER',
-];
+const REFUSALS: readonly KvRefusal[] = ['NO_LEADER', 'BUSY', 'TOO_LARGE', 'STORAGE_FULL', 'NOT_A_MEMBER', 'STOPPED'];
 const REASON_BYTES_MAX = 512;
 const ELLIPSIS = '...';
 /** This is added to a result's type number if each key is followed by its lease. */
@@ -48,14 +40,13 @@ const WITH_LEASES = 16;
 export type StoreOnlyResult = Exclude<StoreResult, KvResult>;
 
 /**
- * The response to a forwarded request. The last two variants are sent only to members that forwarded an etcd client's
+ * The response to a forwarded request. The last variant is sent only to members that forwarded an etcd client's
  * request.
  */
 export type ForwardedResponse =
   | KvResponse
   /** The read is large, so the forwarding node must serve it from its own replica once it has applied `index`. */
   | { readonly kind: 'readLocally'; readonly index: LogIndex }
-  | { readonly kind: 'refused'; readonly code: 'OLD_MEMBER'; readonly reason: string }
   | { readonly kind: 'store'; readonly revision: Revision; readonly result: StoreOnlyResult };
 
 export function writeKeyValue(out: ByteWriter, kv: KeyValue): void {

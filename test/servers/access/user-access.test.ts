@@ -427,14 +427,14 @@ test('a node that cannot read the users says why, and reads them again when it h
   const users = new Users();
   await users.enforce();
   const submit = users.store.submit.bind(users.store);
-  const refuse = (code: 'NOT_A_MEMBER' | 'NO_LEADER' | 'OLD_MEMBER'): void => {
+  const refuse = (code: 'NOT_A_MEMBER' | 'NO_LEADER'): void => {
     users.store.submit = (_request, responded) =>
       queueMicrotask(() => responded({ kind: 'refused', code, reason: 'it was removed' }));
   };
   const access = users.node({ isSecured: true, followsStore: false });
   for (const [code, cause] of [
     ['NOT_A_MEMBER', /because it was removed:/],
-    ['OLD_MEMBER', /because it cannot reach a leader/],
+    ['NO_LEADER', /because it cannot reach a leader/],
   ] as const) {
     refuse(code);
     assert.match((await decide(access, certified('ann'), [READ]))?.reason ?? '', cause);

@@ -232,8 +232,7 @@ export function committedWithoutResult(why: string): KvResponse {
 }
 
 function toKvResponse(response: ForwardedResponse): KvResponse {
-  const isForStore = response.kind === 'store' || (response.kind === 'refused' && response.code === 'OLD_MEMBER');
-  return isForStore || response.kind === 'readLocally' ? MISMATCH : (response as KvResponse);
+  return response.kind === 'store' || response.kind === 'readLocally' ? MISMATCH : response;
 }
 
 function toStoreResponse(response: ForwardedResponse, done: StoreResult | undefined): StoreResponse {

@@ -62,7 +62,7 @@ describe('a forwarding node', () => {
   it('can read a response whose reason exceeded the limit', () => {
     const reason = 'é'.repeat(400);
     const answers: ForwardedResponse[] = [
-      { kind: 'refused', code: 'OLD_MEMBER', reason },
+      { kind: 'refused', code: 'BUSY', reason },
       { kind: 'unknown', reason },
       { kind: 'reply', reply: { kind: 'refused', code: 'INVALID', reason } },
     ];

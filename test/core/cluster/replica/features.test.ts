@@ -221,7 +221,10 @@ describe('a node whose version supports some features but not the newest', () =>
     const replica = { state: { features: new Set([1, NEW + 1]), highestFeature: NEW + 1 } };
     const peers = { peer: () => peer(B) };
     const router = { send: (_to: MemberId, message: PeerMessage) => sent.push(message) };
-    const features = new Features(fakeContext({ config: { oldestPeerReads: BASE_FEATURE }, peers, router, ownMember: { self: SELF, replica } }), known);
+    const features = new Features(
+      fakeContext({ config: { oldestPeerReads: BASE_FEATURE }, peers, router, ownMember: { self: SELF, replica } }),
+      known,
+    );
     assert.deepEqual([features.mayFollow(B, NEW + 1, []), features.mayFollow(B, NEW, [])], [true, false]);
     assert.deepEqual(sent, [{ kind: 'response', id: 0, response: { kind: 'tooOld', since: '9.0.0' } }]);
     features.onTooOld('0.9.0', 100);
