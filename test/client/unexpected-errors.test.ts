@@ -103,7 +103,9 @@ describe('a request to several etcd members', () => {
     const throwError = (): never => assert.fail('closed');
     members.call<EtcdFailure>({ hedgeMs: 0, limitMs: 60_000 }, throwError, (answer) => answers.push(answer));
     await sleep(5);
-    assert.deepEqual(answers, [{ ...FAILURE, reason: `${etcd.url}: closed; ${etcd.url}: closed` }]);
+    assert.deepEqual(answers, [
+      { ...FAILURE, reason: `${etcd.url}: closed (ERR_ASSERTION); ${etcd.url}: closed (ERR_ASSERTION)` },
+    ]);
   });
 
   it('is rejected with a clear error if its token has a line break', () => {
@@ -169,5 +171,5 @@ it('a failing onReloadFailed callback is reported as a warning', async (t) => {
   });
   t.after(() => tls.close());
   writeFileSync(caFile, 'damaged');
-  await until(() => warned.mock.calls.some((call) => call.arguments[0] === 'onReloadFailed: thrown'));
+  await until(() => warned.mock.calls.some((call) => call.arguments[0] === 'onReloadFailed: thrown (ERR_ASSERTION)'));
 });

@@ -44,6 +44,7 @@ import type { Autopilot } from './voters/autopilot.ts';
 import type { GracefulLeave } from './voters/graceful-leave.ts';
 import type { Pauses } from './voters/pauses.ts';
 import type { RestartPermits } from './voters/restart-permits.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 
 const NOT_READY = 'this node has just become the leader: try again in a second';
 const CHANGED_CONCURRENTLY = 'the settings were changed concurrently by another request: review them and try again';
@@ -125,7 +126,7 @@ export class Requests {
       if (error instanceof InvariantError) throw error;
       this.#context.check();
       effects.push({ kind: 'failure', entryPoint: 'other', operation: `the request "${request.kind}"`, error });
-      const reason = `the request "${request.kind}" failed: ${String(error)}`;
+      const reason = `the request "${request.kind}" failed: ${errorMessage(error)}`;
       reply(requestId, refusal('REFUSED', reason), effects);
     }
   }
@@ -256,8 +257,6 @@ export class Requests {
     const refuse = (reason: string): void => done(refusal('REFUSED', reason), now, effects);
     const command = ownMember.shardingDriver.sharding.configure(change);
     if (command === undefined || 'problem' in command) return refuse(command?.problem ?? NOT_READY);
-    const endsResize = change.resize?.kind === 'done' || change.resize?.kind === 'abort';
-    if (endsResize) ownMember.features.enable('resize', now, effects);
     ownMember.proposals.submit({ kind: 'shard', bytes: encodeShardCommand(command) }, done, now, effects, (index) => {
       const { settings } = ownMember.shardingDriver.sharding;
       // If two changes are based on the same settings, only the first takes effect.

@@ -26,10 +26,10 @@ import type { Timer } from '../../model/ports/timers.ts';
 import type { QueueCounts } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { checkBacklog } from '../ordered-writes.ts';
-import { describeError, errorReporter } from '../failure-reports.ts';
+import { errorReporter } from '../failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from '../follow.ts';
 import { retryDuringOutage } from '../store/outage-retry.ts';
-import { type DeadLetter, listDeadLetters, removeDeadLetter, retryDeadLetter, setAside } from './dead-letters.ts';
+import { type DeadLetter, listDeadLetters, removeDeadLetter, retryDeadLetter } from './dead-letters.ts';
 import type { ItemAttempt, QueueSettings } from './queue-delivery.ts';
 import { QueueDispatcher } from './queue-dispatcher.ts';
 import { checkDuplicate } from './queue-duplicates.ts';
@@ -43,6 +43,7 @@ import { SharedByName } from '../shared-by-name.ts';
 import { stallReporter } from '../stall-reports.ts';
 import { decodeText, reading } from '../store/store.ts';
 import { WAIT_OPTIONS, type WaitOptions } from '../waiting.ts';
+import { errorMessage, STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
 
 const ATTEMPTS = 10;
 const CONCURRENCY_MAX = 10_000;
@@ -128,6 +129,7 @@ export interface FailedItem {
   remove(): Promise<void>;
 }
 
+/** A work queue that any process can fill and consume. Its calls can fail like those of `Coordination`. */
 export class Queue implements AsyncIterable<QueueItem> {
   static {
     checkArguments(Queue, {
@@ -199,7 +201,9 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { kvs } = await this.#context.store
       .read(reading(key, { revision, keysOnly: true }))
       .catch((error: unknown) => {
-        throw new OutcomeUnknownError(`item ${id} was either added or a duplicate: ${describeError(error)}`);
+        throw new OutcomeUnknownError(
+          `item ${id} was either added or a duplicate: ${errorMessage(error, STORED_ERROR_CHARS_MAX)}`,
+        );
       });
     return { id, added: kvs[0]?.createRevision === revision };
   }
@@ -337,11 +341,7 @@ export class Queue implements AsyncIterable<QueueItem> {
 
   async #write(item: NewItem): Promise<Addition> {
     CLEARS.find(this.#context, this.name)?.stopSharing();
-    const addition = await this.#context.guardCall(PRODUCERS.get(this.#context, this.name).add(item));
-    // The item has been added, so the call must not fail. Only a worker of version 0.10.0 or earlier needs this write.
-    if (addition.mayReuseId)
-      await setAside(this.#context, this.#settings.keys, item.id, addition.revision).catch(() => undefined);
-    return addition;
+    return await this.#context.guardCall(PRODUCERS.get(this.#context, this.name).add(item));
   }
 
   /** Items that are due in the same millisecond are ordered by ID, so an item may have to take the next one. */
