@@ -35,6 +35,7 @@ export type {
   TaskFilter,
   TaskInfo,
   TaskList,
+  TaskRevision,
   TaskSetList,
 } from './client/operations-client.ts';
 export type { TimingChange } from './model/cluster/timing.ts';

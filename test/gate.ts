@@ -8,6 +8,8 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'sim/fixed-seeds',
   'tasks/placement',
   'tasks/stored-tasks',
+  'tasks/task-control',
+  'tasks/task-control-model',
   'core/sharding/placement/tasks',
   'node/contract',
   'core/cluster/identity/wiped-voters',

@@ -4,7 +4,7 @@ import type { EntityFlags } from './commands/entities.ts';
 import type { CasFlags, DeleteFlags, GetFlags } from './commands/kv.ts';
 import type { FailedFlags } from './commands/queues.ts';
 import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shards.ts';
-import type { TaskListFlags } from './commands/tasks.ts';
+import type { TaskEditFlags, TaskListFlags } from './commands/tasks.ts';
 import { parseCount } from './options.ts';
 import { collectValues, globals, verb } from './verbs.ts';
 
@@ -98,6 +98,12 @@ function addKvVerbs(funkctl: Command): void {
 function addTaskVerbs(funkctl: Command): void {
   const tasks = verb(funkctl, 'tasks', "inspect and control the application's tasks");
   const load = (): Promise<typeof import('./commands/tasks.ts')> => import('./commands/tasks.ts');
+  const expectRevision = (what: string) =>
+    [
+      '--expect-revision <n>',
+      `require that the ${what} still has the revision that "tasks show" printed`,
+      parseCount,
+    ] as const;
   verb(tasks, 'list', "list a set's tasks, or count those of each set; exits with 1 if the result is incomplete")
     .alias('ls')
     .argument('[set]')
@@ -118,7 +124,11 @@ function addTaskVerbs(funkctl: Command): void {
     });
   for (const [name, operands, description] of [
     ['restart', '<set> <key>', "abort a task's run, and start the next one when it has returned"],
-    ['pause', '<set> [key]', 'stop a task, or without a key the whole set, until it is resumed'],
+    [
+      'pause',
+      '<set> [key]',
+      'stop a task, or without a key the whole set, until it is resumed; waits until the runs have returned, and exits with 1 if one is still stopping',
+    ],
     ['resume', '<set> [key]', 'end the pause of a task, or without a key that of the whole set'],
   ] as const)
     verb(tasks, name, description)
@@ -129,8 +139,22 @@ function addTaskVerbs(funkctl: Command): void {
   verb(tasks, 'put', 'create a task in a stored set, or restart it with a new config')
     .arguments('<set> <key>')
     .argument('<config>', 'JSON, or - to read stdin')
-    .action(async (set: string, key: string, config: string, _flags, command) => {
-      await (await load()).putTask({ set, key }, config, globals(command));
+    .option(...expectRevision('config'))
+    .action(async (set: string, key: string, config: string, flags: TaskEditFlags, command) => {
+      await (await load()).putTask({ set, key }, config, flags, globals(command));
+    });
+  verb(tasks, 'set-state', "replace a task's state, and restart it from there; its current run can no longer save")
+    .arguments('<set> <key>')
+    .argument('<state>', 'JSON, or - to read stdin')
+    .option(...expectRevision('state'))
+    .action(async (set: string, key: string, state: string, flags: TaskEditFlags, command) => {
+      await (await load()).setTaskState({ set, key }, state, flags, globals(command));
+    });
+  verb(tasks, 'reset', "remove a task's state, and restart it without one; its current run can no longer save")
+    .arguments('<set> <key>')
+    .option(...expectRevision('state'))
+    .action(async (set: string, key: string, flags: TaskEditFlags, command) => {
+      await (await load()).setTaskState({ set, key }, undefined, flags, globals(command));
     });
   verb(tasks, 'rm', 'delete a task of a stored set, with its config and state; exits with 1 if it does not exist')
     .aliases(['del', 'delete'])

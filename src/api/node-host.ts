@@ -5,6 +5,7 @@
 import type { Environment } from '../entities/environment.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import type { ShardId } from '../model/ids.ts';
+import type { Timers } from '../model/ports/timers.ts';
 import type { Ownership, ShardMap } from '../model/shards/shard-map.ts';
 import type { EntityOutcome, EntityRequest } from '../model/workloads/entity-requests.ts';
 import type { TaskPage, TaskRequest } from '../model/workloads/task-requests.ts';
@@ -104,6 +105,8 @@ export interface HostedOwnerships {
 /** What a test cluster supplies in place of real clocks, sockets and disks. */
 export interface Simulation {
   readonly createRunner: CreateRunner;
+  /** The timers for the sleeps and restart delays of tasks, which count the jumps of a long `advance`. */
+  readonly taskTimers: Pick<Timers, 'after'>;
   createEntityEnvironment(): Environment;
   openRecipeContext(options: Pick<ContextDependencies, 'namespace' | 'ttlSeconds'>): Context;
   /** Keeps the cluster's clock from skipping ahead until `work` has settled, because tasks run in real time. */

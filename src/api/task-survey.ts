@@ -4,9 +4,11 @@ import { keyAfter } from '../model/kv/prefix-range.ts';
 import type { NodeView } from '../model/node/node-view.ts';
 import { parseTaskSets, TASK_SET_NAME, type TaskSetInfo } from '../model/workloads/task-sets.ts';
 import { type ReadRange, toText, under } from './recipe-survey.ts';
-import { taskPrefix } from './task-store.ts';
+import { partKey, type TaskPart, taskPrefix } from './task-store.ts';
 
 const ROOT: string = taskPrefix('').slice(0, -1);
+/** A pause outlasts its task. Up to this many keys are read to leave those out, and beyond it, the count is an estimate. */
+const MATCHED_KEYS_MAX = 4_000;
 
 export interface Declaration extends TaskSetInfo {
   readonly node: string;
@@ -47,14 +49,19 @@ export async function isSetPaused(read: ReadRange, set: string): Promise<boolean
   return (await read({ ...mark, rangeEnd: keyAfter(mark.key), countOnly: true })).count > 0;
 }
 
-/** Counts a set's configs, and the paused ones among them. `isPaused` is about the whole set. */
+/** Counts a set's configs, and the paused ones among them. */
 export async function countStoredTasks(
   read: ReadRange,
   set: string,
-): Promise<{ readonly tasks: number; readonly paused: number; readonly isPaused: boolean }> {
-  const count = async (part: string): Promise<number> =>
-    (await read({ ...under(taskPrefix(set) + part), countOnly: true })).count;
-  const [tasks, single] = await Promise.all([count('config/'), count('paused/')]);
-  const isPaused = await isSetPaused(read, set);
-  return { tasks, paused: isPaused ? tasks : Math.min(tasks, single), isPaused };
+): Promise<{ readonly tasks: number; readonly paused: number }> {
+  const rangeOf = (part: TaskPart) => under(partKey(set, part, ''));
+  const count = async (part: TaskPart): Promise<number> => (await read({ ...rangeOf(part), countOnly: true })).count;
+  const [tasks, pauses] = await Promise.all([count('config'), count('paused')]);
+  if (await isSetPaused(read, set)) return { tasks, paused: tasks };
+  if (pauses === 0 || tasks + pauses > MATCHED_KEYS_MAX) return { tasks, paused: Math.min(tasks, pauses) };
+  const readKeys = async (part: TaskPart): Promise<Set<string>> => {
+    const { kvs } = await read({ ...rangeOf(part), limit: MATCHED_KEYS_MAX, keysOnly: true });
+    return new Set(kvs.map(({ key }) => toText(key).slice(partKey(set, part, '').length)));
+  };
+  return { tasks, paused: (await readKeys('config')).intersection(await readKeys('paused')).size };
 }

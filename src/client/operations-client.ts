@@ -66,6 +66,14 @@ export interface TaskAddress {
   readonly key: string;
 }
 
+export interface TaskRevision extends TaskAddress {
+  /**
+   * The `configRevision` or `stateRevision` that `getTask` has returned. If that value has changed since, the call rejects
+   * with the reason `FUNK_TASK_CONFLICT`.
+   */
+  readonly revision?: number;
+}
+
 export interface TaskFilter extends Pick<TaskAddress, 'set'> {
   /** Lists only the keys after this one. Default: none. */
   readonly after?: string;
@@ -79,7 +87,9 @@ export interface TaskFilter extends Pick<TaskAddress, 'set'> {
 
 /** An empty key would stand for the whole set. */
 const taskKey: Check = kind('text that is not empty', (key) => typeof key === 'string' && key !== '');
-const TASK = { task: optionFields({ set: taskSetName, key: taskKey }), options: CALL_OPTIONS };
+const TASK_ADDRESS = { set: taskSetName, key: taskKey };
+const TASK = { task: optionFields(TASK_ADDRESS), options: CALL_OPTIONS };
+const TASK_REVISION = optionFields({ ...TASK_ADDRESS, revision: optional(count) });
 const TASK_OR_SET = { task: optionFields({ set: taskSetName, key: optional(taskKey) }), options: CALL_OPTIONS };
 const TASK_LIST = { after: optional(text), limit: optional(count), search: optional(text) };
 const ENTITY = { entity: optionFields({ service: optional(text), className: text, key: text }), options: CALL_OPTIONS };
@@ -122,6 +132,13 @@ export class OperationsClient {
         pauseTask: TASK_OR_SET,
         resumeTask: TASK_OR_SET,
         putTask: { task: TASK.task, configJson: text, options: CALL_OPTIONS },
+        updateTask: {
+          task: optionFields({ ...TASK_ADDRESS, revision: count }),
+          configJson: text,
+          options: CALL_OPTIONS,
+        },
+        setTaskState: { task: TASK_REVISION, stateJson: text, options: CALL_OPTIONS },
+        resetTask: { task: TASK_REVISION, options: CALL_OPTIONS },
         deleteTask: TASK,
         reload: { node: optional(text), options: CALL_OPTIONS },
       },
@@ -243,7 +260,10 @@ export class OperationsClient {
     return this.#call(this.#methods.RestartTask, task, options);
   }
 
-  /** Pauses a task, or without a key, the whole set. A pause outlasts moves and restarts. */
+  /**
+   * Pauses a task, or without a key, the whole set. A pause outlasts moves and restarts. Resolves when the runs have
+   * returned, or with `isStopping` shortly before the timeout.
+   */
   pauseTask(
     task: Pick<TaskAddress, 'set'> & Partial<TaskAddress>,
     options?: ManagementCallOptions,
@@ -262,6 +282,21 @@ export class OperationsClient {
   /** Creates a task in a stored set, or restarts it with the new config. An equal config changes nothing. */
   putTask(task: TaskAddress, configJson: string, options?: ManagementCallOptions): Promise<TaskChange> {
     return this.#call(this.#methods.PutTask, { ...task, configJson }, options);
+  }
+
+  /** Saves an edit of a stored task's config, unless that has changed or the task has been deleted since it was read. */
+  updateTask(task: Required<TaskRevision>, configJson: string, options?: ManagementCallOptions): Promise<TaskChange> {
+    return this.#call(this.#methods.UpdateTask, { ...task, configJson }, options);
+  }
+
+  /** Replaces a task's state. The current run can no longer save, and the next one starts from this value. */
+  setTaskState(task: TaskRevision, stateJson: string, options?: ManagementCallOptions): Promise<TaskChange> {
+    return this.#call(this.#methods.SetTaskState, { ...task, stateJson }, options);
+  }
+
+  /** Like `setTaskState`, but removes the state. */
+  resetTask(task: TaskRevision, options?: ManagementCallOptions): Promise<TaskChange> {
+    return this.#call(this.#methods.ResetTask, task, options);
   }
 
   /** Stops a task of a stored set, and removes its config and its state. Resolves with false if it did not exist. */

@@ -3041,6 +3041,18 @@ export const DEFINITIONS: object = {
          "requestType": "TasksRequest",
          "responseType": "TaskChangeResponse"
         },
+        "UpdateTask": {
+         "requestType": "TasksRequest",
+         "responseType": "TaskChangeResponse"
+        },
+        "SetTaskState": {
+         "requestType": "TasksRequest",
+         "responseType": "TaskChangeResponse"
+        },
+        "ResetTask": {
+         "requestType": "TasksRequest",
+         "responseType": "TaskChangeResponse"
+        },
         "DeleteTask": {
          "requestType": "TasksRequest",
          "responseType": "TaskChangeResponse"
@@ -3052,6 +3064,13 @@ export const DEFINITIONS: object = {
        }
       },
       "TasksRequest": {
+       "oneofs": {
+        "_revision": {
+         "oneof": [
+          "revision"
+         ]
+        }
+       },
        "fields": {
         "set": {
          "type": "string",
@@ -3083,6 +3102,18 @@ export const DEFINITIONS: object = {
          "type": "bool",
          "id": 7,
          "protoName": "with_count"
+        },
+        "stateJson": {
+         "type": "string",
+         "id": 8,
+         "protoName": "state_json"
+        },
+        "revision": {
+         "type": "uint64",
+         "id": 9,
+         "options": {
+          "proto3_optional": true
+         }
         }
        }
       },
@@ -3183,6 +3214,16 @@ export const DEFINITIONS: object = {
          "type": "string",
          "id": 11,
          "protoName": "state_json"
+        },
+        "configRevision": {
+         "type": "uint64",
+         "id": 12,
+         "protoName": "config_revision"
+        },
+        "stateRevision": {
+         "type": "uint64",
+         "id": 13,
+         "protoName": "state_revision"
         }
        }
       },
@@ -3251,6 +3292,13 @@ export const DEFINITIONS: object = {
        }
       },
       "TaskChangeResponse": {
+       "oneofs": {
+        "_isStopping": {
+         "oneof": [
+          "isStopping"
+         ]
+        }
+       },
        "fields": {
         "changed": {
          "type": "bool",
@@ -3259,6 +3307,14 @@ export const DEFINITIONS: object = {
         "note": {
          "type": "string",
          "id": 2
+        },
+        "isStopping": {
+         "type": "bool",
+         "id": 3,
+         "protoName": "is_stopping",
+         "options": {
+          "proto3_optional": true
+         }
         }
        }
       },
@@ -3289,6 +3345,13 @@ export const DEFINITIONS: object = {
        }
       },
       "LocalTaskPage": {
+       "oneofs": {
+        "_unfinishedRuns": {
+         "oneof": [
+          "unfinishedRuns"
+         ]
+        }
+       },
        "fields": {
         "isStarted": {
          "type": "bool",
@@ -3323,6 +3386,14 @@ export const DEFINITIONS: object = {
         "digest": {
          "type": "uint32",
          "id": 8
+        },
+        "unfinishedRuns": {
+         "type": "uint32",
+         "id": 9,
+         "protoName": "unfinished_runs",
+         "options": {
+          "proto3_optional": true
+         }
         }
        }
       },

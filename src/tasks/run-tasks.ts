@@ -1,7 +1,10 @@
 /** The functions of `funknode/tasks`, which check their arguments and start a task set or open its records. */
 import type { KvClient } from '../api/kv/kv-client.ts';
 import { findHost, hostOf } from '../api/node-host.ts';
-import { openTaskStore, type TaskKv, type TaskStore, taskSetName, TASK_KEY_BYTES_MAX } from '../api/task-store.ts';
+import type { TaskSource } from '../api/task-editor.ts';
+import { type TaskKv, taskSetName, TASK_KEY_BYTES_MAX } from '../api/task-store.ts';
+import { findDeclarations } from '../api/task-survey.ts';
+import { timersOf } from '../api/timers-of.ts';
 import {
   booleanValue,
   callback,
@@ -17,6 +20,7 @@ import { optionFields } from '../io/option-fields.ts';
 import { TASK_SETS_MAX } from '../model/workloads/task-sets.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import type { NamedTaskSet, StoredTaskSet, Task, TaskOptions, TaskSet } from './task.ts';
+import { openTaskStore, type TaskStore } from './task-control.ts';
 import { type SetDefinition, TaskSetPart } from './task-set-part.ts';
 
 /** Every process keeps all keys of a set, and looks at each of them whenever shards move. */
@@ -64,7 +68,7 @@ export function runTasks<State = unknown>(
   count: number,
   task: Task<number, undefined, State>,
   options?: TaskOptions<number>,
-): TaskSet;
+): TaskSet<State, undefined>;
 /** Given `'stored'`, it runs `task` for each key that any process has `put` into the set, with that key's `config`. */
 export function runTasks<Config = unknown, State = unknown>(
   node: FunkNode,
@@ -80,14 +84,14 @@ export function runTasks<State = unknown>(
   keys: Iterable<string>,
   task: Task<string, undefined, State>,
   options?: TaskOptions<string>,
-): NamedTaskSet;
+): NamedTaskSet<State>;
 export function runTasks(
   node: FunkNode,
   name: string,
   keys: number | Iterable<string>,
   task: Task<never, never, never>,
   options: TaskOptions<never> = {},
-): NamedTaskSet | StoredTaskSet {
+): TaskSet & Partial<Pick<NamedTaskSet, 'setKeys'>> {
   checkCall(ARGUMENTS, node, name, keys, task, options);
   const host = hostOf(node);
   const isStored = keys === 'stored';
@@ -109,11 +113,12 @@ export function runTasks(
       throw new InvalidArgumentError(`the tasks of ${name} are numbered: pass runTasks() a list to use setKeys()`);
     part.runner.setKeys(checkedKeys(newKeys));
   };
-  return { name, setKeys, stop, [Symbol.asyncDispose]: stop, ...(isStored && openTaskStore(node.kv, name)) };
+  const { put, update, ...control } = openTaskStore(sourceOf(node, name), name);
+  return { name, setKeys, stop, [Symbol.asyncDispose]: stop, ...control, ...(isStored && { put, update }) };
 }
 
 /**
- * Gives access to the configs and states of a set without running it, as a web process needs. `source` is a node, or
+ * Reads and changes the tasks of a set without running it, as a web process needs. `source` is a node, or
  * a remote client from `connectKv`.
  * @throws {InvalidArgumentError} if an argument is invalid.
  */
@@ -122,7 +127,20 @@ export function taskStore<Config = unknown, State = unknown>(
   name: string,
 ): TaskStore<Config, State> {
   checkCall(STORE_ARGUMENTS, source, name);
-  return openTaskStore('kv' in source ? source.kv : source, name);
+  return openTaskStore(sourceOf(source, name), name) as TaskStore<Config, State>;
+}
+
+function sourceOf(source: FunkNode | KvClient, name: string): TaskSource {
+  const host = findHost(source);
+  return {
+    kv: 'kv' in source ? source.kv : source,
+    timers: () => timersOf(host?.handle()),
+    declarations: () => {
+      const view = host?.handle()?.view();
+      const own = host?.taskSets.get(name)?.info ?? [];
+      return view && [own, findDeclarations(view).get(name) ?? []].flat();
+    },
+  };
 }
 
 /** A string is iterable too, but whoever passes one does not want a task for each character. */

@@ -1,4 +1,4 @@
-/** Follows a set's configs and pauses in the store. After the first read, a change costs the same in a set of any size. */
+/** Follows a set's configs, fences and pauses in the store. After the first read, a change costs the same in a set of any size. */
 import { sleep } from '../api/abortable.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { TASK_PAGE_KEYS, type TaskKv, taskPrefix } from '../api/task-store.ts';
@@ -7,6 +7,7 @@ import { backoffMs } from '../base/backoff.ts';
 import { compareBytes, utf8 } from '../base/bytes.ts';
 import type { KeyValue, KvEvent, Revision } from '../model/kv/kv.ts';
 import { errorMessage } from '../model/text/error-text.ts';
+import type { MarkPart } from './idle-marks.ts';
 
 const RETRY_MS = 10;
 const RETRY_MS_MAX = 2_000;
@@ -21,14 +22,23 @@ export interface StoredConfig {
   readonly modRevision: Revision;
 }
 
+/** What a run starts from. A run whose version is outdated must stop. */
+export interface TaskVersion {
+  readonly config: StoredConfig | undefined;
+  /** The revision at which the state was last replaced from outside, or 0. */
+  readonly fence: Revision;
+}
+
 export interface RecordsListener {
-  /** Called with the key whose config or pause has changed, or with undefined if any may have. */
+  /** Called with the key whose config, fence or pause has changed, or with undefined if any may have. */
   onChange(key: string | undefined): void;
   onProblem(text: string): void;
 }
 
 export class StoredRecords {
   configs: Map<string, StoredConfig> = new Map();
+  /** The revision of each task's marks. */
+  readonly marks: Readonly<Record<MarkPart, Map<string, Revision>>> = { fence: new Map(), 'pause-pending': new Map() };
   /** It is false until the records have been read, and while they are read again. No task may start meanwhile. */
   isCurrent = false;
   /** The keys of the pauses, without the set's prefix. */
@@ -104,6 +114,7 @@ export class StoredRecords {
       }
       if (isOver) return;
       [this.configs, this.#pauses] = [new Map(), new Set()];
+      for (const marks of Object.values(this.marks)) marks.clear();
       for (const page of found.splice(0)) for (const entry of page) this.#set(entry, true);
       for (const event of early) apply(event);
       [early, this.isCurrent] = [undefined, true];
@@ -119,7 +130,11 @@ export class StoredRecords {
   #set({ key, value, createRevision, modRevision }: KeyValue, exists: boolean): string | undefined {
     const name = Buffer.from(key).toString().slice(this.#prefix.length);
     const task = name.slice(name.indexOf('/') + 1);
-    if (!name.startsWith('config/')) this.#pauses[exists ? 'add' : 'delete'](name);
+    const [part] = name.split('/', 1);
+    if (part === 'fence' || part === 'pause-pending') {
+      if (exists) this.marks[part].set(task, modRevision);
+      else this.marks[part].delete(task);
+    } else if (part !== 'config') this.#pauses[exists ? 'add' : 'delete'](name);
     else if (exists) this.configs.set(task, { text: Buffer.from(value).toString(), createRevision, modRevision });
     else this.configs.delete(task);
     return name.includes('/') ? task : undefined;

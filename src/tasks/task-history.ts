@@ -3,7 +3,7 @@ import { backoffMs } from '../base/backoff.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import type { Ownership } from '../model/shards/shard-map.ts';
 import { errorMessage } from '../model/text/error-text.ts';
-import type { StoredConfig } from './stored-records.ts';
+import type { TaskVersion } from './stored-records.ts';
 
 /** A task that ran for at least this long counts as recovered, and is restarted with the shortest delay. */
 const STABLE_MS = 60_000;
@@ -22,7 +22,7 @@ export type RunEnd = { readonly kind: 'returned' } | { readonly kind: 'failed' |
 /** It is forgotten when the ownership or the key is gone, and when the task is edited or paused. */
 export class TaskHistory {
   readonly ownership: Ownership;
-  readonly config: StoredConfig | undefined;
+  readonly version: TaskVersion;
   restarts = 0;
   lastError = '';
   lastEnd: RunEnd['kind'] = 'returned';
@@ -34,9 +34,9 @@ export class TaskHistory {
   /** The run that was recorded last. One that has stalled may not have returned yet. */
   #recorded: RunTimes | undefined;
 
-  constructor({ ownership, config }: Pick<TaskHistory, 'ownership' | 'config'>) {
+  constructor({ ownership, version }: Pick<TaskHistory, 'ownership' | 'version'>) {
     this.ownership = ownership;
-    this.config = config;
+    this.version = version;
   }
 
   /** Returns the number of consecutive failures, or 0 if the current run shows that the task has recovered. */

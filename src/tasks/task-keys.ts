@@ -2,7 +2,7 @@
 import type { ShardId } from '../model/ids.ts';
 import { murmur32OfText } from '../base/murmur3.ts';
 import type { ShardMap } from '../model/shards/shard-map.ts';
-import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
+import { parseTaskNumber, type TaskSetInfo } from '../model/workloads/task-sets.ts';
 import { rebindsTasks, taskLocator } from '../model/workloads/task-table.ts';
 
 export class TaskKeys<Key extends number | string> {
@@ -55,7 +55,7 @@ export class TaskKeys<Key extends number | string> {
   /** Converts an operator's or the store's text to a key, which the set may not have. */
   parse(text: string): Key {
     if (this.#set.count === undefined) return text as Key;
-    return (/^(0|[1-9]\d*)$/.test(text) ? Number(text) : -1) as Key;
+    return (parseTaskNumber(text) ?? -1) as Key;
   }
 
   /** Returns up to `limit` matching keys that follow `after`. */

@@ -67,8 +67,8 @@ export function respond(request: TaskRequest, snapshot: SetSnapshot): TaskPage {
 }
 
 function countTasks(snapshot: SetSnapshot, { search = '' }: TaskSelection): TaskTotals {
-  const { keys, runs, histories } = snapshot.runner;
-  const totals = { tasks: 0, running: 0, failing: 0, paused: 0, digest: keys.digest };
+  const { keys, runs, histories, unfinishedRuns } = snapshot.runner;
+  const totals = { tasks: 0, running: 0, failing: 0, paused: 0, digest: keys.digest, unfinishedRuns };
   for (const key of keys.all()) {
     if (search !== '' && !String(key).includes(search)) continue;
     totals.tasks += 1;

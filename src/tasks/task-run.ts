@@ -1,20 +1,26 @@
 /** One call of a task's function. It holds the key's shard until the call is over, so that the key cannot move. */
 import { AsyncResource } from 'node:async_hooks';
 import { setMaxListeners } from 'node:events';
+import { abortable } from '../api/abortable.ts';
 import type { HostedOwnerships } from '../api/node-host.ts';
 import { RefusedError } from '../api/handle-errors.ts';
 import type { TaskKv } from '../api/task-store.ts';
 import { decodeValue } from '../api/value-codec.ts';
+import { milliseconds } from '../base/arguments.ts';
+import { assert } from '../base/assert.ts';
+import { TIMER_MS_MAX } from '../base/timer-limit.ts';
+import type { Timers } from '../model/ports/timers.ts';
 import type { Ownership } from '../model/shards/shard-map.ts';
-import type { StoredConfig } from './stored-records.ts';
+import type { TaskVersion } from './stored-records.ts';
 import { type Task, type TaskState, TaskStoppedError } from './task.ts';
-import { openTaskState, type StateOwner } from './task-state.ts';
+import { openTaskState, type Rejection, type StateOwner } from './task-state.ts';
 
 /** What all runs of a set share. */
 export interface RunEnvironment {
   readonly set: string;
   readonly kv: TaskKv;
   readonly ownerships: HostedOwnerships;
+  readonly delays: Pick<Timers, 'after'>;
   now(): number;
   nextRunNumber(): number;
 }
@@ -22,7 +28,7 @@ export interface RunEnvironment {
 export class TaskRun<Key extends number | string> implements StateOwner {
   readonly key: Key;
   readonly ownership: Ownership;
-  readonly config: StoredConfig | undefined;
+  readonly version: TaskVersion;
   readonly number: number;
   readonly startedAt: number;
   progressAt: number;
@@ -38,11 +44,11 @@ export class TaskRun<Key extends number | string> implements StateOwner {
   #endHold: () => void;
   #whenOver: PromiseWithResolvers<void> | undefined;
 
-  constructor(key: Key, ownership: Ownership, config: StoredConfig | undefined, environment: RunEnvironment) {
+  constructor(key: Key, ownership: Ownership, version: TaskVersion, environment: RunEnvironment) {
     this.#environment = environment;
     this.key = key;
     this.ownership = ownership;
-    this.config = config;
+    this.version = version;
     this.number = environment.nextRunNumber();
     this.startedAt = environment.now();
     this.progressAt = this.startedAt;
@@ -60,7 +66,8 @@ export class TaskRun<Key extends number | string> implements StateOwner {
 
   /** Calls the task. Rejects with its error, unless that only reports the abort. */
   async call(task: Task<Key, unknown, unknown>): Promise<void> {
-    const { key, token, config } = this;
+    const { key, token } = this;
+    const { config } = this.version;
     const { signal } = this.#controller;
     // A task may pass its signal to any number of concurrent requests.
     setMaxListeners(0, signal);
@@ -73,12 +80,26 @@ export class TaskRun<Key extends number | string> implements StateOwner {
         state: { get: () => this.#openState().get(), set: (value: unknown) => this.#openState().set(value) },
         held: () => this.#isHeld,
         progress: () => this.progress(),
+        sleep: (ms: number) => this.#sleep(ms),
       });
     } catch (error) {
       const { name, cause } = (error ?? {}) as Partial<Error>;
       if (!signal.aborted || !(error === signal.reason || cause === signal.reason || name === 'AbortError'))
         throw error;
     }
+  }
+
+  async #sleep(ms: number): Promise<void> {
+    milliseconds(ms, 'ms');
+    let leftMs = ms;
+    // Node.js would fire a timer that is longer than its limit at once.
+    do {
+      await abortable<void>(this.#controller.signal, (resolve) => {
+        const timer = this.#environment.delays.after(Math.min(leftMs, TIMER_MS_MAX), resolve);
+        return () => timer.cancel();
+      });
+      leftMs -= TIMER_MS_MAX;
+    } while (leftMs > 0);
   }
 
   get #isHeld(): boolean {
@@ -98,8 +119,8 @@ export class TaskRun<Key extends number | string> implements StateOwner {
     if (!this.#isHeld) throw this.#abortEarly('lost');
   }
 
-  onRejected(reason: 'removed' | 'replaced'): Error {
-    if (reason === 'removed') return this.#abortEarly('removed');
+  onRejected(reason: Rejection): Error {
+    if (reason !== 'replaced') return this.#abortEarly(reason);
     if (!this.#isHeld) return this.#abortEarly('lost');
     return new RefusedError(
       "the task's state has been claimed with a higher token than this cluster has issued, so it may come from " +
@@ -108,7 +129,7 @@ export class TaskRun<Key extends number | string> implements StateOwner {
   }
 
   /** Aborts the signal before the runner has learned the reason. The run stays `running`, so its key starts no sooner. */
-  #abortEarly(reason: 'lost' | 'removed'): Error {
+  #abortEarly(reason: 'lost' | 'removed' | 'reset'): Error {
     this.#scope.runInAsyncScope(() => this.#controller.abort(new TaskStoppedError(reason)));
     return this.#controller.signal.reason as Error;
   }
@@ -126,13 +147,14 @@ export class TaskRun<Key extends number | string> implements StateOwner {
   }
 
   end(): void {
+    assert(this.#controller.signal.aborted, "a run's signal must be aborted before its key can start elsewhere");
     this.phase = 'over';
     this.#endHold();
     this.#whenOver?.resolve();
   }
 
-  /** It must be called before `end`. */
   whenOver(): Promise<void> {
+    assert(this.phase !== 'over', 'a wait for a run that is already over would never end');
     this.#whenOver ??= Promise.withResolvers();
     return this.#whenOver.promise;
   }

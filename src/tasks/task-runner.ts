@@ -6,11 +6,14 @@ import { AsyncResource } from 'node:async_hooks';
 import type { HostedOwnerships, NodeHost } from '../api/node-host.ts';
 import type { TaskKv } from '../api/task-store.ts';
 import { timersOf } from '../api/timers-of.ts';
+import { assert } from '../base/assert.ts';
 import { settledWithin } from '../io/with-timeout.ts';
+import type { Revision } from '../model/kv/kv.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { type Ownership, SLOW_HOLD_MS } from '../model/shards/shard-map.ts';
 import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
-import type { StoredConfig, StoredRecords } from './stored-records.ts';
+import { IdleMarks, type MarkPart } from './idle-marks.ts';
+import type { StoredConfig, StoredRecords, TaskVersion } from './stored-records.ts';
 import { type Task, TaskStalledError, TaskStoppedError, type TaskStopReason } from './task.ts';
 import { type RunEnd, TaskHistory } from './task-history.ts';
 import { TaskKeys } from './task-keys.ts';
@@ -27,6 +30,8 @@ export interface RunnerOptions<Key extends number | string> extends Pick<TaskSet
   readonly kv: TaskKv;
   readonly records: StoredRecords;
   readonly releaseTimeoutMs: number;
+  /** It is aborted when the set stops. */
+  readonly signal: AbortSignal;
   readonly onError: (error: unknown, key: Key) => void;
   readonly onCountsChange: () => void;
 }
@@ -40,6 +45,7 @@ export class TaskRunner<Key extends number | string> {
   readonly #options: RunnerOptions<Key>;
   /** The async context of `runTasks`. Otherwise, tasks would inherit that of a request which calls `setKeys`. */
   readonly #scope: AsyncResource = new AsyncResource('FunknodeTasks');
+  readonly #idleMarks: IdleMarks;
   #environment: RunEnvironment | undefined;
   /** The keys that the next update looks at. */
   #changed: Set<Key> | 'all' | undefined;
@@ -53,6 +59,12 @@ export class TaskRunner<Key extends number | string> {
   constructor(options: RunnerOptions<Key>) {
     this.keys = new TaskKeys(options);
     this.#options = options;
+    this.#idleMarks = new IdleMarks({
+      ...options,
+      set: options.name,
+      timers: () => this.#timers,
+      findDue: (part, task) => this.#findDueMark(part, task),
+    });
   }
 
   /** It is used only for runs, which begin after the node has started. */
@@ -64,11 +76,22 @@ export class TaskRunner<Key extends number | string> {
     return timersOf(this.#options.host.handle());
   }
 
+  /** The timers for a task's sleeps and restart delays. */
+  get #delays(): Pick<Timers, 'after'> {
+    return this.#options.host.simulation?.taskTimers ?? this.#timers;
+  }
+
+  /** The runs that have not returned, including those that have outlasted `releaseTimeout`. */
+  get unfinishedRuns(): number {
+    const { name, host } = this.#options;
+    return this.runs.size + [...host.hungTasks.keys()].filter((id) => id.startsWith(`${name}/`)).length;
+  }
+
   setKeys(keys: ReadonlySet<Key> | ReadonlyMap<Key, unknown>): void {
     if (!this.#isStopped) for (const key of this.keys.replace(keys)) this.updateSoon(key);
   }
 
-  /** Called when a key's config or pause has changed, or with undefined if any may have. */
+  /** Called when a key's config, fence or pause has changed, or with undefined if any may have. */
   onRecordChange(text: string | undefined): void {
     const { isStored, records } = this.#options;
     if (this.#isStopped) return;
@@ -138,19 +161,35 @@ export class TaskRunner<Key extends number | string> {
       if (ownership !== undefined) run.holdAgain(ownership);
     }
     if (outdated.length > 0) void this.#stopRuns(outdated);
+    const { marks } = this.#options.records;
+    for (const key of changed === 'all' ? [...marks.fence.keys(), ...marks['pause-pending'].keys()] : changed)
+      this.#idleMarks.check(String(key));
     this.#starting = changed === 'all' ? [this.keys.all()] : [changed.values(), ...this.#starting];
     this.#startAll();
   }
 
-  #isCurrent(key: Key, { ownership, config }: Pick<TaskHistory, 'ownership' | 'config'>): boolean {
+  #isCurrent(key: Key, { ownership, version }: Pick<TaskHistory, 'ownership' | 'version'>): boolean {
     const { host, records } = this.#options;
     const isWanted = this.keys.has(key) && !records.isPaused(key);
-    const isSameConfig = config?.modRevision === this.#configOf(key)?.modRevision;
-    return isWanted && isSameConfig && host.handle()?.owns(ownership.shard) === ownership;
+    const { config, fence } = this.#versionOf(key);
+    const isSameVersion = version.config?.modRevision === config?.modRevision && version.fence >= fence;
+    return isWanted && isSameVersion && host.handle()?.owns(ownership.shard) === ownership;
   }
 
-  #configOf(key: Key): StoredConfig | undefined {
-    return this.#options.isStored ? this.#options.records.configs.get(key as string) : undefined;
+  #versionOf(key: Key): TaskVersion {
+    const { isStored, records } = this.#options;
+    const config = isStored ? records.configs.get(key as string) : undefined;
+    return { config, fence: records.marks.fence.get(String(key)) ?? 0 };
+  }
+
+  /** While this process serves a key's shard and has no run of the key, no process has one. */
+  #findDueMark(part: MarkPart, task: string): Revision | undefined {
+    const { name, host, records } = this.#options;
+    const revision = records.marks[part].get(task);
+    if (revision === undefined || !records.isCurrent || this.#isStopped) return undefined;
+    const key = this.keys.parse(task);
+    if (key === -1 || this.runs.has(key) || (part === 'fence' && this.keys.has(key))) return undefined;
+    return host.hungTasks.has(`${name}/${key}`) || this.#ownershipOf(key) === undefined ? undefined : revision;
   }
 
   /** Returns the ownership of a key's shard, if this node serves it. */
@@ -179,7 +218,7 @@ export class TaskRunner<Key extends number | string> {
   }
 
   #startIfDue(key: Key): boolean {
-    const { name, task, host, kv, records, onCountsChange } = this.#options;
+    const { name, isStored, task, host, kv, records, onCountsChange } = this.#options;
     if (this.runs.has(key) || !this.keys.has(key) || !records.isCurrent || records.isPaused(key)) return false;
     const history = this.histories.get(key);
     const ownership = history?.timer === undefined ? this.#ownershipOf(key) : undefined;
@@ -189,11 +228,13 @@ export class TaskRunner<Key extends number | string> {
       set: name,
       kv,
       ownerships: this.#ownerships,
+      delays: this.#delays,
       now: () => timers.now(),
       nextRunNumber: () => ++host.taskRuns,
     };
     const environment = this.#environment;
-    const run = this.#scope.runInAsyncScope(() => new TaskRun(key, ownership, this.#configOf(key), environment));
+    const run = this.#scope.runInAsyncScope(() => new TaskRun(key, ownership, this.#versionOf(key), environment));
+    assert(isStored === (run.version.config !== undefined), "a stored task's run needs the config that fences it");
     this.runs.set(key, run);
     if (history !== undefined) history.restarts += 1;
     onCountsChange();
@@ -215,7 +256,7 @@ export class TaskRunner<Key extends number | string> {
     const { name, host } = this.#options;
     const hung = host.hungTasks.get(`${name}/${key}`);
     if (hung?.token !== ownership.epoch) return false;
-    const history = this.histories.get(key) ?? new TaskHistory({ ownership, config: this.#configOf(key) });
+    const history = this.histories.get(key) ?? new TaskHistory({ ownership, version: this.#versionOf(key) });
     if (history.isBlocked) return true;
     const error = new TaskStalledError();
     const now = this.#timers.now();
@@ -233,10 +274,12 @@ export class TaskRunner<Key extends number | string> {
   /** Lets the run's shard move, although its function has not returned. */
   #giveUpOn(run: TaskRun<Key>): void {
     if (run.phase === 'over') return;
-    const { hungTasks } = this.#options.host;
+    const { hungTasks, taskSets } = this.#options.host;
     const id = `${this.#options.name}/${run.key}`;
     const returned = run.returned.then(() => {
       if (hungTasks.get(id)?.token === run.token) hungTasks.delete(id);
+      // The set may have been declared again meanwhile.
+      taskSets.get(this.#options.name)?.onOwnershipChange();
     });
     hungTasks.set(id, { token: run.token, returned });
     this.#end(run, { kind: 'returned' });
@@ -251,6 +294,7 @@ export class TaskRunner<Key extends number | string> {
   #end(run: TaskRun<Key>, end: RunEnd): void {
     if (run.phase === 'over') return;
     const { key, phase, reason } = run;
+    assert(this.runs.get(key) === run, 'a key must keep its run until that is over');
     if (phase === 'running') run.abort(this.#endedError);
     if (phase === 'running' && this.keys.has(key)) {
       this.#historyOf(run).record(end, run, this.#timers.now());
@@ -260,7 +304,7 @@ export class TaskRunner<Key extends number | string> {
     }
     const history = this.histories.get(key);
     if (history !== undefined && (phase === 'running' || reason === 'stalled')) {
-      history.timer = this.#timers.after(history.delayMs, () => {
+      history.timer = this.#delays.after(history.delayMs, () => {
         history.timer = undefined;
         this.#startIfDue(key);
       });
@@ -269,6 +313,7 @@ export class TaskRunner<Key extends number | string> {
     run.end();
     this.runs.delete(key);
     this.#options.onCountsChange();
+    this.#idleMarks.check(String(key));
     this.#startIfDue(key);
   }
 
@@ -315,13 +360,14 @@ export class TaskRunner<Key extends number | string> {
       for (const run of runs) this.#giveUpOn(run);
   }
 
-  #reasonToStop({ key, ownership, config }: TaskRun<Key>): TaskStopReason {
+  #reasonToStop({ key, ownership, version: { config, fence } }: TaskRun<Key>): TaskStopReason {
     if (!this.#ownerships.isExclusive(ownership)) return 'lost';
     if (this.#isStopped) return 'stopped';
-    const current = this.#configOf(key);
-    if (!this.keys.has(key) || config?.createRevision !== current?.createRevision) return 'removed';
+    const current = this.#versionOf(key);
+    if (!this.keys.has(key) || config?.createRevision !== current.config?.createRevision) return 'removed';
     if (this.#options.records.isPaused(key)) return 'paused';
-    return config?.modRevision === current?.modRevision ? 'moving' : 'changed';
+    if (fence < current.fence) return 'reset';
+    return config?.modRevision === current.config?.modRevision ? 'moving' : 'changed';
   }
 
   /** Resolves with whether `work` has finished in time. A task that hangs must not keep the process alive. */

@@ -66,6 +66,7 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
       ...definition,
       host,
       records: this.#records,
+      signal: this.#stopped.signal,
       onError: (error, key) => {
         if (this.#health.flags.hasFailures !== true) this.#schedule('health', 0, () => this.#checkHealth());
         if (onError === undefined) warn(error, `the task ${JSON.stringify(key)}`);

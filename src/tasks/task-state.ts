@@ -1,108 +1,97 @@
 /**
- * One run's access to its task's state. On first use, the run stores a claim, unless that of a later run is there. Each
- * write then depends on the claim, so the store itself rejects an earlier run, and one whose task has been deleted.
+ * One run's access to its task's state. On first use, the run stores a claim, unless that of a later run is there, or the
+ * task has been deleted or fenced since the run began. Every later call depends on the claim, so the store itself rejects
+ * a run that has lost it.
  */
-import type { KvCompareInput } from '../api/kv/kv-arguments.ts';
-import { claimKey, encodeTaskValue, type TaskKv, taskPrefix } from '../api/task-store.ts';
+import type { KvCompareInput, KvOperationInput } from '../api/kv/kv-arguments.ts';
+import { claimKey, encodeTaskValue, partKey, type TaskKv } from '../api/task-store.ts';
 import { decodeValue } from '../api/value-codec.ts';
-import type { StoredConfig } from './stored-records.ts';
+import { assert } from '../base/assert.ts';
+import type { TaskVersion } from './stored-records.ts';
 import type { TaskState } from './task.ts';
+import { inSlot } from './transaction-slots.ts';
 
 /** Tokens and run numbers are below 2^53. With a fixed width, the store can compare claims as text. */
 const DIGITS = 16;
 
-/**
- * The number of a node's state transactions that may be under way. A failover starts thousands of tasks at once, which
- * would otherwise exceed the client's limit, and make the application's own writes fail too.
- */
-const IN_FLIGHT_MAX = 1_024;
-const SLOTS: WeakMap<TaskKv, Slots> = new WeakMap();
-
-/** Admits calls in the order of their arrival. */
-class Slots {
-  #free = IN_FLIGHT_MAX;
-  #arrived: (() => void)[] = [];
-  /** The calls that arrived earlier, with the oldest at the end. */
-  #due: (() => void)[] = [];
-
-  async run<Result>(call: () => Promise<Result>): Promise<Result> {
-    if (this.#free > 0) this.#free -= 1;
-    else await new Promise<void>((resolve) => this.#arrived.push(resolve));
-    try {
-      return await call();
-    } finally {
-      if (this.#due.length === 0) [this.#due, this.#arrived] = [this.#arrived.reverse(), this.#due];
-      const next = this.#due.pop();
-      if (next === undefined) this.#free += 1;
-      else next();
-    }
-  }
-}
+export type Rejection = 'removed' | 'reset' | 'replaced';
 
 export interface StateOwner {
+  readonly version: TaskVersion;
   readonly key: number | string;
   readonly token: number;
   /** Orders the runs that have the same token, which are all in this process. */
   readonly number: number;
-  readonly config: StoredConfig | undefined;
   /** Throws if the run is no longer the task's current one, as far as this process knows. */
   checkCurrent(): void;
-  /** Returns the error for a write that the store has rejected. */
-  onRejected(reason: 'removed' | 'replaced'): Error;
+  /** Returns the error for a call that the store has rejected. */
+  onRejected(reason: Rejection): Error;
   progress(): void;
 }
 
 export function openTaskState<State>(kv: TaskKv, set: string, run: StateOwner): TaskState<State> {
-  const stateKey = `${taskPrefix(set)}state/${run.key}`;
-  const configKey = `${taskPrefix(set)}config/${run.key}`;
+  const { config, fence } = run.version;
+  const stateKey = partKey(set, 'state', run.key);
+  const fenceKey = partKey(set, 'fence', run.key);
   const key = claimKey(set, run.key);
   const claim = [run.token, run.number].map((part) => String(part).padStart(DIGITS, '0')).join('.');
-  const isSameTask: KvCompareInput[] =
-    run.config === undefined
-      ? []
-      : [{ key: configKey, target: 'createRevision', relation: 'equal', operand: run.config.createRevision }];
-  const slots = SLOTS.get(kv) ?? new Slots();
-  SLOTS.set(kv, slots);
-  let claiming: Promise<string | undefined> | undefined;
+  assert(claim.length === 2 * DIGITS + 1, 'claims must have a fixed width, or a later run could sort first');
+  const hasClaim: KvCompareInput = { key, target: 'value', relation: 'equal', operand: claim };
+  const mayClaim: KvCompareInput[] = [{ key: fenceKey, target: 'modRevision', relation: 'less', operand: fence + 1 }];
+  if (config !== undefined) {
+    const configKey = partKey(set, 'config', run.key);
+    mayClaim.push({ key: configKey, target: 'createRevision', relation: 'equal', operand: config.createRevision });
+  }
+  const readState: KvOperationInput = { kind: 'range', key: stateKey };
+  let hasClaimed = false;
+  let loading: Promise<string | undefined> | undefined;
   /** The stored text once the latest call has finished. It is undefined if that call's outcome is unknown. */
   let latest: Promise<string | undefined> | undefined;
 
-  async function write(condition: KvCompareInput, operation: 'claim' | { text: string | undefined }) {
-    const change =
-      operation === 'claim'
-        ? ([
-            { kind: 'put', key, value: claim },
-            { kind: 'range', key: stateKey },
-          ] as const)
-        : operation.text === undefined
-          ? ([{ kind: 'delete', key: stateKey }] as const)
-          : ([{ kind: 'put', key: stateKey, value: operation.text }] as const);
-    const conditions = operation === 'claim' ? [condition, ...isSameTask] : [condition];
-    const { succeeded, results } = await slots.run(() => {
+  /** `text` is the result of the last operation. */
+  async function transact(
+    conditions: readonly KvCompareInput[],
+    operations: readonly KvOperationInput[],
+  ): Promise<{ readonly text?: string | undefined; readonly rejection?: Rejection }> {
+    const { succeeded, results } = await inSlot(kv, () => {
       run.checkCurrent();
-      return kv.txn(conditions, change, [{ kind: 'range', key }]);
+      return kv.txn(conditions, operations, [
+        { kind: 'range', key: fenceKey },
+        { kind: 'range', key },
+      ]);
     });
-    const last = results.at(-1);
-    return { succeeded, text: last?.kind === 'range' ? last.kvs[0]?.text : undefined };
+    const entries = results.map((result) => (result.kind === 'range' ? result.kvs[0] : undefined));
+    if (succeeded) return { text: entries.at(-1)?.text };
+    const [latestFence, found] = entries;
+    if ((latestFence?.modRevision ?? 0) > fence) return { rejection: 'reset' };
+    return { rejection: found !== undefined && found.text > claim ? 'replaced' : 'removed' };
   }
 
-  async function takeClaim(): Promise<string | undefined> {
+  /** A run claims only once. Otherwise, its last checkpoint would take back a claim that a deletion has removed. */
+  async function load(): Promise<string | undefined> {
     const isEarlier: KvCompareInput = { key, target: 'value', relation: 'less', operand: `${claim}\0` };
     const isFirst: KvCompareInput = { key, target: 'version', relation: 'equal', operand: 0 };
-    let found: string | undefined;
-    // The last attempt is for an earlier run whose claim has arrived between the other two.
-    for (const condition of [isEarlier, isFirst, isEarlier]) {
-      const { succeeded, text } = await write(condition, 'claim');
-      if (succeeded) return text;
-      found = text;
+    const operations: KvOperationInput[] = hasClaimed ? [readState] : [{ kind: 'put', key, value: claim }, readState];
+    let reason: Rejection = 'removed';
+    // The third attempt is for an earlier run whose claim has arrived between the other two.
+    for (const condition of hasClaimed ? [hasClaim] : [isEarlier, isFirst, isEarlier]) {
+      const { text, rejection } = await transact([condition, ...mayClaim], operations);
+      hasClaimed ||= rejection === undefined;
+      if (rejection === undefined) return text;
+      reason = rejection;
+      if (reason === 'reset') break;
     }
-    throw run.onRejected(found !== undefined && found > claim ? 'replaced' : 'removed');
+    throw run.onRejected(reason);
   }
 
-  async function save(text: string | undefined, claimed: Promise<unknown>): Promise<string | undefined> {
-    await claimed;
-    const result = await write({ key, target: 'value', relation: 'equal', operand: claim }, { text });
-    if (!result.succeeded) throw run.onRejected(result.text === undefined ? 'removed' : 'replaced');
+  async function save(text: string | undefined, loaded: Promise<unknown>): Promise<string | undefined> {
+    await loaded;
+    assert(hasClaimed, 'a run must have claimed its state before it writes it');
+    const { rejection } = await transact(
+      [hasClaim],
+      [text === undefined ? { kind: 'delete', key: stateKey } : { kind: 'put', key: stateKey, value: text }],
+    );
+    if (rejection !== undefined) throw run.onRejected(rejection);
     run.progress();
     return text;
   }
@@ -110,21 +99,21 @@ export function openTaskState<State>(kv: TaskKv, set: string, run: StateOwner): 
   function track(call: Promise<string | undefined>): Promise<string | undefined> {
     latest = call;
     call.catch(() => {
-      if (latest === call) [latest, claiming] = [undefined, undefined];
+      if (latest === call) [latest, loading] = [undefined, undefined];
     });
     return call;
   }
 
   return {
     get: async () => {
-      claiming ??= takeClaim();
-      const text = await (latest ?? track(claiming));
+      loading ??= load();
+      const text = await (latest ?? track(loading));
       return text === undefined ? undefined : (decodeValue(text) as State);
     },
     set: async (value) => {
       const text = value === undefined ? undefined : encodeTaskValue(value, 'state');
-      claiming ??= takeClaim();
-      await track(save(text, claiming));
+      loading ??= load();
+      await track(save(text, loading));
     },
   };
 }

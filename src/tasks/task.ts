@@ -1,6 +1,6 @@
 /** The public types of `funknode/tasks`. */
-import type { TaskStore } from '../api/task-store.ts';
 import { FunkError } from '../base/errors.ts';
+import type { TaskControl, TaskStore } from './task-control.ts';
 
 /** One run of a task. */
 export interface TaskContext<Key extends number | string = number | string, Config = undefined, State = unknown> {
@@ -8,6 +8,11 @@ export interface TaskContext<Key extends number | string = number | string, Conf
   /** In a stored set, the value that was passed to `put`. */
   readonly config: Config;
   readonly state: TaskState<State>;
+  /**
+   * Resolves after `ms` milliseconds, or rejects with the signal's reason as soon as that is aborted, which ends the run
+   * without an error. In a test cluster, it follows the cluster's clock.
+   */
+  readonly sleep: (ms: number) => Promise<void>;
   /** Shows that the task is not stalled. See `stallAfterMs`. */
   readonly progress: () => void;
   /**
@@ -28,7 +33,7 @@ export interface TaskContext<Key extends number | string = number | string, Conf
 /**
  * One value that a task keeps across restarts, moves and edits. It can consist of JSON values, `Map`, `Set`, `Date`,
  * `bigint` and bytes, and can take up to 64 KiB as JSON. The methods also work after the signal, for a last checkpoint.
- * Once the run has lost its lease or its task has been deleted, a write aborts the signal, and rejects with its reason.
+ * Once the run has lost its lease, or after `setState` or `delete`, a write aborts the signal, and rejects with its reason.
  */
 export interface TaskState<State> {
   /** Resolves with a copy of the latest value, or with undefined if there is none. */
@@ -64,7 +69,7 @@ export interface TaskOptions<Key extends number | string = number | string> {
   readonly stallAfterMs?: number;
 }
 
-export interface TaskSet extends AsyncDisposable {
+export interface TaskSet<State = unknown, Config = unknown> extends AsyncDisposable, TaskControl<Config, State> {
   readonly name: string;
   /**
    * Stops the set's tasks in this process, and waits for at most `releaseTimeout` until they have returned. They then
@@ -73,7 +78,7 @@ export interface TaskSet extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-export interface NamedTaskSet extends TaskSet {
+export interface NamedTaskSet<State = unknown> extends TaskSet<State, undefined> {
   /**
    * Replaces the keys in this process, so every process that declares the set must call it with the whole list. The tasks of removed keys are
    * stopped, those of new keys are started, and the others continue. It has no effect once the set has stopped.
@@ -82,7 +87,9 @@ export interface NamedTaskSet extends TaskSet {
   setKeys(keys: Iterable<string>): void;
 }
 
-export interface StoredTaskSet<Config = unknown, State = unknown> extends TaskSet, TaskStore<Config, State> {}
+export interface StoredTaskSet<Config = unknown, State = unknown>
+  extends TaskSet<State, Config>,
+    TaskStore<Config, State> {}
 
 /**
  * The reason why a task must stop:
@@ -90,20 +97,22 @@ export interface StoredTaskSet<Config = unknown, State = unknown> extends TaskSe
  * - `moving`: Its shard is being released. The next run waits until this one has returned.
  * - `lost`: The node has lost its lease or has failed, so another process may already be running the key.
  * - `removed`: `setKeys` or `delete` has removed its key.
- * - `changed`: `put` has changed its config.
- * - `paused`, `restarted`: An operator has asked for that.
+ * - `changed`: `put` or `update` has changed its config.
+ * - `reset`: `setState` or `delete` has replaced its state, so it can no longer save.
+ * - `paused`, `restarted`: A program or an operator has asked for that.
  * - `stalled`: It has made no progress for `stallAfterMs`.
  * - `stopped`: The node or the set is stopping.
  * - `ended`: The task itself has returned or thrown, so any work that it has left running must end.
  */
 export type TaskStopReason =
-  'moving' | 'lost' | 'removed' | 'changed' | 'paused' | 'restarted' | 'stalled' | 'stopped' | 'ended';
+  'moving' | 'lost' | 'removed' | 'changed' | 'reset' | 'paused' | 'restarted' | 'stalled' | 'stopped' | 'ended';
 
 const STOP_TEXTS: Readonly<Record<TaskStopReason, string>> = {
   moving: 'its shard is moving',
   lost: 'the node has lost its shard',
   removed: 'its key was removed',
   changed: 'its config has changed',
+  reset: 'its state was replaced',
   paused: 'it was paused',
   restarted: 'it is being restarted',
   stalled: 'it has made no progress',

@@ -27,7 +27,7 @@ import { findMajority, type SettlingCluster, settle } from './settling.ts';
 import { TestNode } from './test-node.ts';
 import { TimeJumps } from './time-jumps.ts';
 
-/** `advance` simulates every millisecond up to this limit, which already takes many seconds of real time. */
+/** `advance` simulates every millisecond below this limit, which already takes many seconds of real time. */
 const SIMULATED_MS_MAX = 3_600_000;
 const ADVANCE_MS_MAX: number = 366 * 86_400_000;
 /** The exit code that a shell reports for a process that was killed by SIGKILL. */
@@ -210,13 +210,13 @@ export class TestCluster implements AsyncDisposable {
    * Advances the cluster's clock by up to a year, to trigger timeouts, retries and schedules. `Date` and your own
    * timers are not affected.
    *
-   * Up to an hour is simulated in full. A longer advance jumps from one alarm, scheduled run or delayed queue item to
-   * the next. Timeouts and idle times do not count the jumps.
+   * Less than an hour is simulated in full. A longer advance is faster, because it jumps from one alarm, scheduled run,
+   * delayed queue item or end of a task's `sleep` or restart delay to the next. Timeouts and idle times do not count the jumps.
    */
   async advance(ms: number): Promise<void> {
     checkCall({ ms: wholeNumber(0, ADVANCE_MS_MAX) }, ms);
     this.#checkRunning();
-    if (ms > SIMULATED_MS_MAX) await new TimeJumps(this.#state, this.#schedules).advance(ms);
+    if (ms >= SIMULATED_MS_MAX) await new TimeJumps(this.#state, this.#schedules).advance(ms);
     else await this.#clock.skip(this.#clock.sleep(ms));
   }
 

@@ -14,12 +14,14 @@ import { type NodeSetup, refusePromise } from './cluster-options.ts';
 import { SimulatedEntityNetwork } from './entity-network.ts';
 import { NodeProcess, type ProcessEnvironment } from './node-process.ts';
 import type { Schedules } from './schedules.ts';
+import { TaskTimers } from './task-timers.ts';
 import { TestContext } from './test-context.ts';
 
 export class TestNode {
   readonly node: FunkNode;
   readonly environment: ProcessEnvironment;
   readonly contexts: Set<TestContext> = new Set();
+  readonly taskTimers: TaskTimers;
   readonly #hooks: FunkNodeHooks = {};
   readonly #handle: Promise<StoreNode>;
   #process: NodeProcess | undefined;
@@ -27,6 +29,7 @@ export class TestNode {
 
   constructor(config: NodeConfig, environment: ProcessEnvironment, schedules: Schedules) {
     this.environment = environment;
+    this.taskTimers = new TaskTimers(environment.clusterClock, environment.clock);
     const createRunner: CreateRunner = (settings, hooks) => {
       const process = new NodeProcess(settings, hooks, environment);
       this.#process = process;
@@ -38,6 +41,7 @@ export class TestNode {
     this.#handle = new Promise((resolve) => host.whenStarted(() => resolve(host.handle() as StoreNode)));
     host.simulation = {
       createRunner,
+      taskTimers: this.taskTimers,
       createEntityEnvironment: () => this.#createEntityEnvironment(),
       openRecipeContext: (options) => this.#openContext(options, schedules),
       inRealTime: (work) => environment.clusterClock.hold(work, new AbortController().signal),

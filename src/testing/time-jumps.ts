@@ -1,6 +1,7 @@
 /**
  * Advances a test cluster by more time than can be simulated. The application's clock jumps from one alarm, scheduled
- * run or delayed queue item to the next. The nodes' own clocks do not jump, so leaders, shards and locks stay in place.
+ * run, delayed queue item or waking task to the next. The nodes' own clocks do not jump, so leaders, shards and locks stay
+ * in place.
  */
 import { hostOf } from '../api/node-host.ts';
 import type { EntityRuntime } from '../entities/runtime.ts';
@@ -9,6 +10,7 @@ import { decodeText, reading } from '../recipes/store/store.ts';
 import type { NodeStore } from '../recipes/store/node-store.ts';
 import type { Schedules } from './schedules.ts';
 import { findMajority, type SettlingCluster } from './settling.ts';
+import type { TaskTimers } from './task-timers.ts';
 
 /** Shorter gaps are simulated, because entities keep timers for alarms that are up to 20 s away. */
 const JUMP_MS_MIN = 21_000;
@@ -19,6 +21,8 @@ const QUEUE_LEAD_MS = 1_000;
 /** The real time for which a running alarm or scheduled job delays the next jump. */
 const BUSY_MS_MAX = 2_000;
 const POLL_MS = 5;
+/** A timer takes at least a millisecond, even if it is already due. */
+const WAKE_MS = 1.5;
 
 export class TimeJumps {
   readonly #cluster: SettlingCluster;
@@ -40,6 +44,7 @@ export class TimeJumps {
       if (isLast) return;
       // After an error, the store is unavailable, so nothing can run.
       const next = await clock.skip(this.#findNext(end).catch(() => end));
+      if (await this.#wakeTasksBefore(next)) continue;
       const gapMs = next - clock.applicationWall;
       if (gapMs >= JUMP_MS_MIN) this.#jump(gapMs);
       else if (gapMs > 0) await clock.skip(clock.sleep(gapMs));
@@ -54,15 +59,54 @@ export class TimeJumps {
     return all.filter(({ admission }) => admission.isAdmitted);
   }
 
+  /** A paused process cannot wake its tasks. */
+  get #taskTimers(): TaskTimers[] {
+    return this.#cluster.nodes.filter(({ isActive }) => isActive).map(({ taskTimers }) => taskTimers);
+  }
+
+  get #nextTaskInMs(): number {
+    return Math.min(...this.#taskTimers.map(({ nextInMs }) => nextInMs));
+  }
+
+  /** Returns false if no task is due before `limit`. */
+  async #wakeTasksBefore(limit: number): Promise<boolean> {
+    const { clock, nodes, stopped } = this.#cluster;
+    // A task can create an alarm, a schedule or a queue item, which may be due before the limit.
+    const hasOtherWork = nodes.some(({ node, contexts }) => contexts.size + hostOf(node).entityServices.size > 0);
+    let hasWoken = false;
+    while (!stopped.aborted && !(hasWoken && hasOtherWork)) {
+      const gapMs = Math.floor(this.#nextTaskInMs);
+      if (clock.applicationWall + gapMs >= limit) break;
+      if (gapMs >= (hasOtherWork ? JUMP_MS_MIN : 1)) this.#jump(gapMs);
+      else if (gapMs > 0) await clock.skip(clock.sleep(gapMs));
+      await clock.skip(clock.sleep(WAKE_MS));
+      await this.#finishTaskSteps();
+      hasWoken = true;
+    }
+    return hasWoken;
+  }
+
+  /** A step that uses only the cluster ends in simulated time. One that takes longer probably waits for real I/O. */
+  async #finishTaskSteps(): Promise<void> {
+    const { clock } = this.#cluster;
+    for (let ms = 0; this.#taskTimers.some((timers) => timers.isBusy()); ms += POLL_MS) {
+      if (ms < WORK_MS) await clock.skip(clock.sleep(POLL_MS));
+      else if (this.#nextTaskInMs > WORK_MS) await clock.sleep(POLL_MS);
+      else return;
+    }
+  }
+
   #jump(ms: number): void {
     this.#cluster.clock.jumpedMs += ms;
     for (const { alarms } of this.#runtimes) alarms.scan();
     for (const schedule of this.#schedules.all) schedule.wake();
+    for (const { taskTimers } of this.#cluster.nodes) taskTimers.onJump();
   }
 
   async #finishWork(): Promise<void> {
     const { clock } = this.#cluster;
     await clock.skip(clock.sleep(WORK_MS));
+    await this.#finishTaskSteps();
     const workers = [...this.#runtimes.map(({ alarms }) => alarms), ...this.#schedules.all];
     for (; workers.some(({ isBusy }) => isBusy); this.#busyMs += POLL_MS) {
       if (this.#busyMs >= BUSY_MS_MAX) return;

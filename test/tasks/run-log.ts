@@ -17,6 +17,12 @@ export async function untilAborted(signal: AbortSignal): Promise<void> {
   if (!signal.aborted) await once(signal, 'abort');
 }
 
+export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const all = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
+
 export class RunLog {
   readonly runs: Run[] = [];
   readonly #latest: Map<number | string, Run> = new Map();

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import * as fc from 'fast-check';
 import { hostOf } from '../../src/api/node-host.ts';
-import { pauseTask } from '../../src/api/task-store.ts';
 import type { FunkNode } from '../../src/index.ts';
 import type { TaskRequest, TaskRow } from '../../src/model/workloads/task-requests.ts';
 import { runTasks, type TaskContext, type TaskStore, taskStore } from '../../src/tasks.ts';
@@ -112,7 +111,7 @@ describe('the state of a task', () => {
     const node = cluster.leader;
     const runs: TaskContext<string>[] = [];
     const revision = node.handle.stats().kv?.revision ?? assert.fail();
-    runTasks(node, 'sites', ['a', 'b'], (run) => {
+    const sites = runTasks(node, 'sites', ['a', 'b'], (run) => {
       runs.push(run);
       return untilAborted(run.signal);
     });
@@ -126,7 +125,9 @@ describe('the state of a task', () => {
     await assert.rejects(state.set({ f: Math.abs }), { message: /^state\["f"\] is a function/ });
     await state.set(undefined);
     assert.deepEqual([await state.get(), await taskStore(node, 'sites').get('a')], [undefined, undefined]);
-    await taskStore(node, 'sites').delete('a');
+    sites.setKeys(['b']);
+    await sites.delete('a');
+    await cluster.advance(100);
     assert.equal((await node.kv.range({ prefix: '' })).count, 0);
   });
 });
@@ -240,14 +241,14 @@ describe('operating tasks', () => {
       await cluster.advance(1_000);
       return [...log.places().keys()].sort();
     };
-    assert.deepEqual(await after(pauseTask(cluster.leader.kv, 'relay', '4', true)), [0, 1, 2, 3, 5]);
+    assert.deepEqual(await after(taskStore(cluster.leader, 'relay').pause(4)), [0, 1, 2, 3, 5]);
     const starts = (): number => log.runs.filter(({ key }) => key === 4).length;
     const before = starts();
     for (const node of cluster.nodes) await after(cluster.restart(node));
     assert.deepEqual([starts(), rowsOf(cluster.leader, 'relay')[4]?.status], [before, 'paused']);
-    assert.deepEqual(await after(pauseTask(cluster.leader.kv, 'relay', undefined, true)), []);
-    assert.deepEqual(await after(pauseTask(cluster.leader.kv, 'relay', undefined, false)), [0, 1, 2, 3, 5]);
-    assert.deepEqual(await after(pauseTask(cluster.leader.kv, 'relay', '4', false)), [0, 1, 2, 3, 4, 5]);
+    assert.deepEqual(await after(cluster.leader.kv.put('funknode-tasks/relay/paused', '')), []);
+    assert.deepEqual(await after(cluster.leader.kv.delete('funknode-tasks/relay/paused')), [0, 1, 2, 3, 5]);
+    assert.deepEqual(await after(taskStore(cluster.leader, 'relay').resume('4')), [0, 1, 2, 3, 4, 5]);
     log.assertExclusive();
   });
 

@@ -1,4 +1,4 @@
-/** `funkctl tasks`: lists, shows, restarts, pauses, creates and deletes tasks. */
+/** `funkctl tasks`: lists, shows, restarts, pauses, creates, edits, rewinds and deletes tasks. */
 import type { ManagementClient, TaskAddress, TaskChange, TaskInfo, TaskList } from '../../../src/client.ts';
 import { readUserStream } from '../../../src/io/user-file.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
@@ -22,6 +22,10 @@ export interface TaskListFlags {
   readonly limit?: number;
 }
 
+export interface TaskEditFlags {
+  readonly expectRevision?: number;
+}
+
 export async function listTasks(set: string | undefined, flags: TaskListFlags, options: GlobalOptions): Promise<void> {
   const { failing: onlyFailing = false, search = '', after = '' } = flags;
   if (set === undefined && after !== '') throw new ExitError(EXIT_USAGE, '--after needs a set');
@@ -32,7 +36,10 @@ export async function listTasks(set: string | undefined, flags: TaskListFlags, o
     names: await readNames(client),
   }));
   const tasks = lists.flatMap((list) =>
-    list.tasks.map(({ configJson: _config, stateJson: _state, ...task }) => ({ set: list.set, ...task })),
+    list.tasks.map(({ configJson: _config, stateJson: _state, configRevision: _c, stateRevision: _s, ...task }) => ({
+      set: list.set,
+      ...task,
+    })),
   );
   const missing = lists.flatMap((list) => list.missing);
   const unfinished = lists.filter(({ nextKey }) => nextKey !== '');
@@ -101,6 +108,7 @@ export async function showTask(address: TaskAddress, options: GlobalOptions): Pr
       ['Shard', shard < 0 ? 'unknown' : String(shard)],
       ['Token', String(token || 'none')],
       ['Restarts', String(task.restarts)],
+      ['Revision', `config ${task.configRevision}, state ${task.stateRevision}`],
     ]);
     for (const [label, text] of [
       ['Error:', task.lastError],
@@ -126,14 +134,45 @@ export async function controlTask(
     pause: ['paused', 'is already paused'],
     resume: ['resumed', 'has no pause of its own'],
   }[action];
+  if (change.isStopping === true) {
+    if (options.json) printJson({ ...task, changed: change.changed, note: change.note, isStopping: true });
+    throw new ExitError(EXIT_REFUSED, printable(`${nameOf(task)} is paused, but ${change.note}`));
+  }
   printChange(task, change, (change.changed ? done : unchanged) ?? '', options);
 }
 
-export async function putTask(task: TaskAddress, config: string, options: GlobalOptions): Promise<void> {
-  const json = config === '-' ? await readUserStream(process.stdin, TASK_JSON_BYTES_MAX) : config;
-  if (typeof json !== 'string') throw new ExitError(EXIT_USAGE, `standard input ${json.problem}`);
-  const change = await withVoter(options, ({ operations }) => operations.putTask(task, json));
+export async function putTask(
+  task: TaskAddress,
+  config: string,
+  { expectRevision: revision }: TaskEditFlags,
+  options: GlobalOptions,
+): Promise<void> {
+  const json = await readJson(config);
+  const change = await withVoter(options, ({ operations }) =>
+    revision === undefined ? operations.putTask(task, json) : operations.updateTask({ ...task, revision }, json),
+  );
   printChange(task, change, change.changed ? 'saved' : 'already has this config', options);
+}
+
+/** Without a state, it resets the task. */
+export async function setTaskState(
+  task: TaskAddress,
+  state: string | undefined,
+  { expectRevision: revision }: TaskEditFlags,
+  options: GlobalOptions,
+): Promise<void> {
+  const json = state === undefined ? undefined : await readJson(state);
+  const target = { ...task, ...(revision !== undefined && { revision }) };
+  const change = await withVoter(options, ({ operations }) =>
+    json === undefined ? operations.resetTask(target) : operations.setTaskState(target, json),
+  );
+  printChange(task, change, json === undefined ? 'reset' : 'has the new state', options);
+}
+
+async function readJson(argument: string): Promise<string> {
+  const json = argument === '-' ? await readUserStream(process.stdin, TASK_JSON_BYTES_MAX) : argument;
+  if (typeof json !== 'string') throw new ExitError(EXIT_USAGE, `standard input ${json.problem}`);
+  return json;
 }
 
 export async function deleteTask(task: TaskAddress, options: GlobalOptions): Promise<void> {
@@ -144,8 +183,12 @@ export async function deleteTask(task: TaskAddress, options: GlobalOptions): Pro
 
 function printChange(task: Partial<TaskAddress>, change: TaskChange, outcome: string, options: GlobalOptions): void {
   if (options.json) return printJson({ ...task, ...change });
-  printLine(printable(`${task.key === undefined ? task.set : `${task.set}/${task.key}`} ${outcome}`));
+  printLine(printable(`${nameOf(task)} ${outcome}`));
   if (change.note !== '') printNotice(`Note: ${printable(change.note)}.`);
+}
+
+function nameOf({ set = '', key }: Partial<TaskAddress>): string {
+  return key === undefined ? set : `${set}/${key}`;
 }
 
 function statusText({ status, isFailing }: Pick<TaskInfo, 'status' | 'isFailing'>): string {

@@ -27,6 +27,8 @@ const ERROR_MAPPINGS: Readonly<Record<string, ErrorMapping>> = {
   FUNK_TAGS_TOO_LARGE: { status: status.INVALID_ARGUMENT, managepb: 'INVALID' },
   FUNK_STORAGE_FULL: { status: status.RESOURCE_EXHAUSTED, managepb: 'GENERIC' },
   FUNK_REFUSED: { status: status.FAILED_PRECONDITION, managepb: 'GENERIC' },
+  FUNK_TASK_NOT_FOUND: { status: status.NOT_FOUND, managepb: 'GENERIC' },
+  FUNK_TASK_CONFLICT: { status: status.ABORTED, managepb: 'GENERIC' },
   FUNK_OUTCOME_UNKNOWN: { status: status.DEADLINE_EXCEEDED, managepb: 'GENERIC' },
   FUNK_JOIN_FAILED: { status: status.UNAVAILABLE, managepb: 'GENERIC' },
   FUNK_STOPPED: { status: status.UNAVAILABLE, managepb: 'GENERIC' },

@@ -2,7 +2,7 @@
 
 /** The default and maximum length of one page of a list. */
 export const TASK_LIST_MAX = 1_000;
-/** The limit for a config as an operator writes it. It is above that for a stored one, because it may be indented. */
+/** The limit for a config or a state as an operator writes it. It is above that for a stored one, because it may be indented. */
 export const TASK_JSON_BYTES_MAX: number = 256 * 1024;
 
 export interface TaskSelection {
@@ -54,6 +54,8 @@ export interface TaskTotals {
   readonly paused: number;
   /** The checksum of all of the set's names, which is 0 for numbers. */
   readonly digest: number;
+  /** The runs of the whole set that have not returned, whatever their status. */
+  readonly unfinishedRuns: number;
 }
 
 /** `show` and `restart` give one row, or none if the process does not declare the task. */

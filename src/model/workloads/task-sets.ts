@@ -67,6 +67,11 @@ export function parseTaskSets(text: string | undefined): TaskSetInfo[] {
   });
 }
 
+/** Returns the number that a key stands for in a numbered set, or undefined if it is not in the shortest decimal form. */
+export function parseTaskNumber(key: string): number | undefined {
+  return /^(0|[1-9]\d{0,14})$/.test(key) ? Number(key) : undefined;
+}
+
 /** Identifies a set across processes. A numbered and a named set have no key in common, even if they share a name. */
 export function taskSetId({ name, count }: Pick<TaskSetInfo, 'name' | 'count'>): string {
   return count === undefined ? name : `${name}:`;

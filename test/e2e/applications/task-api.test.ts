@@ -109,6 +109,10 @@ it('lists, shows and changes tasks in any process', async () => {
   const undeclared = (await operations.listTaskSets()).sets.find(({ name }) => name === 'later');
   assert.deepEqual([undeclared?.processes, undeclared?.tasks, undeclared?.paused, undeclared?.nowhere], [0, 2, 1, 1]);
 
+  await operations.deleteTask(later);
+  const rest = (await operations.listTaskSets()).sets.find(({ name }) => name === 'later');
+  assert.deepEqual([rest?.tasks, rest?.paused, rest?.nowhere], [1, 0, 1]);
+
   const secret = { set: 'checks', key: 'secret' };
   for (const [call, reason] of [
     [() => operations.pauseTask({ set: 'typo' }), /no live process declares a task set named typo/],
@@ -128,6 +132,81 @@ it('lists, shows and changes tasks in any process', async () => {
   const commands = (await operations.events({ kinds: ['command'] })).events.map(({ text }) => text);
   assert.ok(commands.includes('pause task relay'));
   assert.doesNotMatch(commands.join(), /secret|acme|no route/);
+});
+
+it('refuses stale edits, replaces states, and waits for the runs that it pauses', async () => {
+  await using cluster = new OperatedCluster(false);
+  const { management } = await cluster.start('n1', {});
+  await cluster.start('n2', { checks: 0, others: { relay: 2, feeds: ['a'] } });
+  using client = await connectManagement(management);
+  const { operations } = client;
+  const acme = { set: 'checks', key: 'acme' };
+  const whenTask = (what: string, matches: (task: TaskInfo) => boolean): Promise<void> =>
+    until(what, async () => matches(await operations.getTask(acme)));
+  await operations.putTask(acme, '{"password":1}');
+  const read = { ...acme, revision: (await operations.getTask(acme)).configRevision };
+  await operations.updateTask(read, '{"password":2}');
+  const conflict = { reason: 'FUNK_TASK_CONFLICT', status: 'ABORTED' };
+  await assert.rejects(operations.updateTask(read, '{"password":1,"url":"b"}'), {
+    ...conflict,
+    message: /config has changed since it was read .* nothing was saved/,
+  });
+  assert.equal((await operations.getTask(acme)).configJson, '{"password":2}');
+  await operations.deleteTask(acme);
+  await assert.rejects(operations.updateTask(read, '{}'), { reason: 'FUNK_TASK_NOT_FOUND', status: 'NOT_FOUND' });
+  await assert.rejects(operations.setTaskState(acme, '1'), { reason: 'FUNK_TASK_NOT_FOUND' });
+
+  // Each run takes 4 s for its last batch, and then saves.
+  await operations.putTask(acme, '{"lastBatchMs":4000}');
+  const whenRunning = (): Promise<void> => whenTask('the run', ({ status }) => status === 'running');
+  await whenRunning();
+  assert.deepEqual(await operations.pauseTask(acme), { changed: true, note: '' });
+  const paused = await operations.getTask(acme);
+  assert.deepEqual([paused.status, paused.stateJson], ['paused', '"last checkpoint"']);
+  await assert.rejects(operations.setTaskState({ ...acme, revision: 0 }, '5'), conflict);
+  const edit = await operations.setTaskState({ ...acme, revision: paused.stateRevision }, '5');
+  assert.deepEqual(edit, { changed: true, note: 'the task is paused' });
+  await operations.resumeTask(acme);
+  await whenRunning();
+  await operations.setTaskState(acme, '7');
+  await whenTask('the abort', ({ status }) => status === 'stopping');
+  await whenRunning();
+  assert.equal((await operations.getTask(acme)).stateJson, '7');
+
+  for (const target of [acme, { set: 'checks' }]) {
+    await operations.setTaskState(acme, '7');
+    await whenTask('the abort', ({ status }) => status === 'stopping');
+    await whenRunning();
+    assert.equal((await operations.pauseTask(target, { timeoutMs: 2_000 })).isStopping, true);
+    assert.deepEqual(await operations.pauseTask(target), { changed: false, note: '' });
+    assert.equal((await operations.getTask(acme)).stateJson, '"last checkpoint"');
+    await operations.resumeTask(target);
+    await whenRunning();
+  }
+  await assert.rejects(
+    cluster.ctl('tasks pause checks acme --timeout 2s'),
+    /exit code 1: .*paused, but a run is still/,
+  );
+  assert.equal((await operations.deleteTask(acme)) && (await operations.resumeTask(acme)).changed, true);
+
+  for (const task of ['relay 1', 'feeds a']) {
+    assert.match(await cluster.ctl(`tasks set-state ${task} {"position":5}`), /has the new state$/);
+    const [, revision] = /Revision: +config 0, state (\d+)\n[\s\S]*State: +\{"position":5\}$/.exec(
+      await cluster.ctl(`tasks show ${task}`),
+    ) ?? [assert.fail()];
+    await assert.rejects(cluster.ctl(`tasks reset ${task} --expect-revision 1`), /exit code 1: .*state has changed/);
+    assert.match(await cluster.ctl(`tasks reset ${task} --expect-revision ${revision}`), /reset$/);
+    assert.match(await cluster.ctl(`tasks show ${task}`), /State: +none$/);
+  }
+  for (const [command, reason] of [
+    ['set-state relay 2 1', /there is no task with this key in relay/],
+    ['set-state relay 01 1', /there is no task with this key in relay/],
+    ['reset feeds b', /no task with this key was found in feeds/],
+    ['reset typo a', /no live process declares a task set named typo/],
+    ['set-state relay 1 {x}', /the state must be JSON/],
+    ['put checks acme 1 --expect-revision 1', /there is no task with this key in checks/],
+  ] as const)
+    await assert.rejects(cluster.ctl(`tasks ${command}`), reason);
 });
 
 it('lists every one of 1,200 stored sets that no process declares', async () => {

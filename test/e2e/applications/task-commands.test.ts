@@ -83,11 +83,25 @@ it("works within a user's permissions", async () => {
     'pause checks',
     'resume checks',
     'put checks a 1',
+    'put checks site-000001 1 --expect-revision 1',
+    'set-state checks site-000001 1',
+    'reset checks site-000001',
     'rm checks site-000001',
   ])
     await assert.rejects(cluster.ctl(`tasks ${command}`, { user: 'ann' }), /user ann may not write/);
   await cluster.ctl('role grant viewer readwrite funknode-tasks/checks/ --prefix');
   await cluster.expect('tasks restart checks site-000001', /restarted$/, { user: 'ann', at: 'follower' });
+  for (const [command, output] of [
+    ['pause checks site-000001', /paused$/],
+    ['set-state checks site-000001 1', /has the new state$/],
+    ['reset checks site-000001', /reset$/],
+  ] as const)
+    assert.match(await cluster.ctl(`tasks ${command}`, { user: 'ann', at: 'service' }), output);
+  await cluster.ctl(`login --token ${await cluster.ctl('token create bob --permission read --role viewer')}`, {
+    user: 'bob',
+  });
+  for (const command of ['set-state checks site-000001 1', 'reset checks site-000001'])
+    await assert.rejects(cluster.ctl(`tasks ${command}`, { user: 'bob' }), /operate/);
 });
 
 it('reports tasks that have left a process, lists that disagree, and a stored set that nobody runs', async () => {

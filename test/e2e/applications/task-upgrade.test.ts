@@ -1,7 +1,12 @@
-/** Upgrades processes with tasks from 0.10.0, whose tasks all run on the shards of their keys. */
+/** Runs tasks beside earlier releases. In 0.10.0, they all run on the shards of their keys. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { connectKv } from '../../../src/client.ts';
+import { taskStore } from '../../../src/tasks.ts';
 import { releasedBuildOrSkip } from '../../compat/released-build.ts';
+import { freePort } from '../../support/ports.ts';
+import { until } from '../../support/until.ts';
+import type { Step } from '../programs/stored-tasks.ts';
 import { BUILD, NAMES, TaskDeployment } from './support/task-deployment.ts';
 
 for (const isSecured of [false, true])
@@ -31,3 +36,27 @@ for (const isSecured of [false, true])
     assert.equal(deployment.counts(4)[3], 0);
     deployment.assertExclusive();
   });
+
+it('fences a run in a process of 0.11.0, which does not confirm a pause', async (t) => {
+  const released = releasedBuildOrSkip(t, '0.11.0');
+  if (released === undefined) return;
+  const deployment = new TaskDeployment(t, {}, 'stored-tasks');
+  const steps = deployment.events as unknown as Step[];
+  const managementEndpoint = `127.0.0.1:${await freePort()}`;
+  await deployment.start(0, { sets: {} }, { managementEndpoint }, released);
+  await using kv = connectKv(managementEndpoint);
+  const index = taskStore<undefined, number>(kv, 'index');
+  const saved = (): number[] =>
+    steps.flatMap((one) => (one.kind === 'saved' && one.task === 'index/3' ? one.position : []));
+  await until('the first saves', () => saved().includes(3));
+  await index.setState('3', 5_000);
+  await until('a save after the edit', () => saved().includes(5_003));
+  await index.delete(3);
+  await until('a save after the reset', () => saved().lastIndexOf(2) > saved().indexOf(5_003));
+  assert.deepEqual(
+    saved().filter((position, at, all) => position !== (all[at - 1] ?? -1) + 1),
+    [1, 5_001, 1],
+  );
+  await assert.rejects(index.pause(3, { timeoutMs: 1_000 }), { code: 'FUNK_TASK_STILL_STOPPING' });
+  assert.match(await deployment.funkctl(['tasks', 'show', 'index', '3']), /Status: +paused/);
+});

@@ -23,7 +23,7 @@ it('counts, pages, searches and changes tasks', { skip: skipWithout('chromium') 
   const follow = (name: string): Promise<void> => page.getByRole('link', { name, exact: true }).click();
   const perform = async (name: string, outcome = 'Done.'): Promise<void> => {
     await page.getByRole('button', { name: `${name}…`, exact: true }).click();
-    if (name === 'Delete') await page.getByLabel('to confirm').fill('checks');
+    if (name === 'Delete' || name === 'Reset') await page.getByLabel('to confirm').fill('checks');
     await page.getByRole('button', { name, exact: true }).click();
     await page.getByText(outcome).waitFor();
     await page.getByRole('button', { name: 'Close' }).click();
@@ -45,15 +45,23 @@ it('counts, pages, searches and changes tasks', { skip: skipWithout('chromium') 
   await perform('Save', 'the config must be JSON');
   await page.getByLabel('Config').fill('{ "saves": true }');
   await perform('Save');
-  await page.getByText('{"seen":{"saves":true}}').waitFor();
+  const stateIs = (text: string): Promise<void> =>
+    until(`the state is ${text}`, async () => (await page.getByLabel('State').inputValue()) === text);
+  await stateIs('{"seen":{"saves":true}}');
   assert.deepEqual(await accessibilityFaults(page), []);
   const configIs = (text: string): Promise<void> =>
     until(`the config is ${text}`, async () => (await page.getByLabel('Config').inputValue()) === text);
   await configIs('{"saves":true}');
   await page.getByLabel('Config').fill('{"mine":1}');
   await cluster.ctl('tasks put checks z?<i>&#x {"theirs":2}');
+  await perform('Save', 'config has changed since it was read');
   await page.getByRole('button', { name: 'Discard my changes' }).click();
   await configIs('{"theirs":2}');
+  await page.getByLabel('State').fill('{ "position": 5 }');
+  await perform('Set state');
+  await stateIs('{"position":5}');
+  await perform('Reset');
+  await stateIs('');
   await perform('Restart');
   await row(/^z\S+ n2 running 1 /);
   await perform('Pause');

@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { TaskContext } from '../../../src/tasks.ts';
 
 export interface OperatedSets {
@@ -36,13 +37,16 @@ async function check({
   state,
   progress,
   signal,
-}: TaskContext<string, { throws?: string; hangs?: true; saves?: true }>) {
+}: TaskContext<string, { throws?: string; hangs?: true; saves?: true; lastBatchMs?: number }>) {
   if (config.throws !== undefined) throw new Error(config.throws);
   if (config.saves === true) await state.set({ seen: config });
   const report = (): void => progress();
   if (config.hangs !== true) healthy.add(report);
   if (!signal.aborted) await once(signal, 'abort');
   healthy.delete(report);
+  if (config.lastBatchMs === undefined) return;
+  await sleep(config.lastBatchMs);
+  await state.set('last checkpoint');
 }
 
 async function idle({ signal }: Pick<TaskContext, 'signal'>): Promise<void> {

@@ -50,6 +50,8 @@ export const ARGUMENTS: Readonly<Record<string, string>> = {
   'tasks pause': 'absent',
   'tasks resume': 'absent',
   'tasks put': 'later key 1',
+  'tasks set-state': 'absent key 1',
+  'tasks reset': 'absent key',
   'tasks rm': 'later absent',
   'shards show': '1',
   'shards set': '--move-cap 77',

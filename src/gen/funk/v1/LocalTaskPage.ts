@@ -11,6 +11,8 @@ export interface LocalTaskPage {
   'failing'?: (number);
   'paused'?: (number);
   'digest'?: (number);
+  'unfinishedRuns'?: (number);
+  '_unfinishedRuns'?: "unfinishedRuns";
 }
 
 export interface LocalTaskPage__Output {
@@ -22,4 +24,6 @@ export interface LocalTaskPage__Output {
   'failing': (number);
   'paused': (number);
   'digest': (number);
+  'unfinishedRuns'?: (number);
+  '_unfinishedRuns'?: "unfinishedRuns";
 }

@@ -35,8 +35,11 @@ export interface OperationsDefinition {
   ReadEvents: MethodDefinition<_funk_v1_ReadEventsRequest, _funk_v1_ReadEventsResponse, _funk_v1_ReadEventsRequest__Output, _funk_v1_ReadEventsResponse__Output>
   ReadLocalTasks: MethodDefinition<_funk_v1_LocalTasksRequest, _funk_v1_LocalTasksResponse, _funk_v1_LocalTasksRequest__Output, _funk_v1_LocalTasksResponse__Output>
   Reload: MethodDefinition<_funk_v1_ReloadRequest, _funk_v1_ReloadResponse, _funk_v1_ReloadRequest__Output, _funk_v1_ReloadResponse__Output>
+  ResetTask: MethodDefinition<_funk_v1_TasksRequest, _funk_v1_TaskChangeResponse, _funk_v1_TasksRequest__Output, _funk_v1_TaskChangeResponse__Output>
   RestartTask: MethodDefinition<_funk_v1_TasksRequest, _funk_v1_TaskChangeResponse, _funk_v1_TasksRequest__Output, _funk_v1_TaskChangeResponse__Output>
   Resume: MethodDefinition<_funk_v1_ResumeRequest, _funk_v1_ResumeResponse, _funk_v1_ResumeRequest__Output, _funk_v1_ResumeResponse__Output>
   ResumeTask: MethodDefinition<_funk_v1_TasksRequest, _funk_v1_TaskChangeResponse, _funk_v1_TasksRequest__Output, _funk_v1_TaskChangeResponse__Output>
+  SetTaskState: MethodDefinition<_funk_v1_TasksRequest, _funk_v1_TaskChangeResponse, _funk_v1_TasksRequest__Output, _funk_v1_TaskChangeResponse__Output>
   SetTiming: MethodDefinition<_funk_v1_SetTimingRequest, _funk_v1_SetTimingResponse, _funk_v1_SetTimingRequest__Output, _funk_v1_SetTimingResponse__Output>
+  UpdateTask: MethodDefinition<_funk_v1_TasksRequest, _funk_v1_TaskChangeResponse, _funk_v1_TasksRequest__Output, _funk_v1_TaskChangeResponse__Output>
 }

@@ -4,9 +4,13 @@
 export interface TaskChangeResponse {
   'changed'?: (boolean);
   'note'?: (string);
+  'isStopping'?: (boolean);
+  '_isStopping'?: "isStopping";
 }
 
 export interface TaskChangeResponse__Output {
   'changed': (boolean);
   'note': (string);
+  'isStopping'?: (boolean);
+  '_isStopping'?: "isStopping";
 }

@@ -14,6 +14,8 @@ export interface TaskInfo {
   'runningMs'?: (number | string | Long);
   'configJson'?: (string);
   'stateJson'?: (string);
+  'configRevision'?: (number | string | Long);
+  'stateRevision'?: (number | string | Long);
 }
 
 export interface TaskInfo__Output {
@@ -28,4 +30,6 @@ export interface TaskInfo__Output {
   'runningMs': (number);
   'configJson': (string);
   'stateJson': (string);
+  'configRevision': (number);
+  'stateRevision': (number);
 }

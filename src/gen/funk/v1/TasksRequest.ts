@@ -1,5 +1,6 @@
 // Original file: proto/funk/v1/operations.proto
 
+import type { Long } from '@grpc/proto-loader';
 
 export interface TasksRequest {
   'set'?: (string);
@@ -9,6 +10,9 @@ export interface TasksRequest {
   'search'?: (string);
   'configJson'?: (string);
   'withCount'?: (boolean);
+  'stateJson'?: (string);
+  'revision'?: (number | string | Long);
+  '_revision'?: "revision";
 }
 
 export interface TasksRequest__Output {
@@ -19,4 +23,7 @@ export interface TasksRequest__Output {
   'search': (string);
   'configJson': (string);
   'withCount': (boolean);
+  'stateJson': (string);
+  'revision'?: (number);
+  '_revision'?: "revision";
 }

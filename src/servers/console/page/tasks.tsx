@@ -5,8 +5,9 @@ import type { TaskInfo__Output as Task } from '../../../gen/funk/v1/TaskInfo.ts'
 import type { TaskSetSummary__Output as TaskSet } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TaskSetsResponse__Output as TaskSets } from '../../../gen/funk/v1/TaskSetsResponse.ts';
 import type { TasksResponse__Output as Tasks } from '../../../gen/funk/v1/TasksResponse.ts';
+import type { Action } from '../view/actions.ts';
 import { PAGE_ROWS } from '../view/lists.ts';
-import { taskAction } from '../view/task-actions.ts';
+import { taskAction, type TaskValue } from '../view/task-actions.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton, ActionCell, useHasPermission } from './action-button.tsx';
 import { callNode } from './calls.ts';
@@ -146,17 +147,8 @@ interface TaskDetailsProps {
 
 function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element {
   const polled = useTasksCall<Tasks>('GetTask', { set, key });
-  const mayOperate = useHasPermission('operate');
-  /** `base` is the config that the user began to edit. */
-  const [draft, setDraft] = useState<{ readonly base: string; readonly text: string }>();
   const task = polled.response?.tasks[0];
-  const isOutdated = draft !== undefined && task !== undefined && draft.base !== task.configJson;
-  const isSaved = isOutdated && isSameJson(draft.text, task.configJson);
-  useEffect(() => {
-    if (isSaved) setDraft(undefined);
-  }, [isSaved]);
   if (task === undefined) return <LoadState polled={polled} />;
-  const config = draft?.text ?? task.configJson;
   return (
     <div class="task-list">
       <LoadState polled={polled} />
@@ -164,38 +156,70 @@ function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element
       <p>
         Shard: {task.shard < 0 ? 'unknown' : task.shard}. Token: {task.token || 'none'}.
       </p>
-      <h2>State</h2>
-      <pre tabIndex={0}>{task.stateJson || 'none'}</pre>
+      <ValueEditor
+        label="State"
+        stored={{ json: task.stateJson, revision: task.stateRevision }}
+        save={(edit) => taskAction('Set state', set, key, edit)}
+        remove={taskAction('Reset', set, key)}
+      />
       {kind === 'stored' && (
-        <>
-          <h2>
-            <label for="task-config">Config</label>
-          </h2>
-          <textarea
-            id="task-config"
-            rows={6}
-            value={config}
-            readOnly={!mayOperate}
-            spellcheck={false}
-            onInput={({ currentTarget }) =>
-              setDraft({ base: draft?.base ?? task.configJson, text: currentTarget.value })
-            }
-          />
-          {isOutdated && !isSaved && (
-            <p role="alert">
-              The config has changed since you began to edit it.{' '}
-              <button type="button" class="action small" onClick={() => setDraft(undefined)}>
-                Discard my changes
-              </button>
-            </p>
-          )}
-          <p class="actions">
-            <ActionButton action={taskAction('Save', set, key, config)} isDisabled={config === task.configJson} />
-            <ActionButton action={taskAction('Delete', set, key)} />
-          </p>
-        </>
+        <ValueEditor
+          label="Config"
+          stored={{ json: task.configJson, revision: task.configRevision }}
+          save={(edit) => taskAction('Save', set, key, edit)}
+          remove={taskAction('Delete', set, key)}
+        />
       )}
     </div>
+  );
+}
+
+interface ValueEditorProps {
+  readonly label: 'Config' | 'State';
+  readonly stored: TaskValue;
+  readonly save: (edit: TaskValue) => Action;
+  readonly remove: Action;
+}
+
+function ValueEditor({ label, stored, save, remove }: ValueEditorProps): JSX.Element {
+  const mayOperate = useHasPermission('operate');
+  /** Its revision is the one that the user began to edit, so that the node refuses it after any other change. */
+  const [draft, setDraft] = useState<TaskValue>();
+  const isOutdated = draft !== undefined && draft.revision !== stored.revision;
+  const isSaved = isOutdated && isSameJson(draft.json, stored.json);
+  useEffect(() => {
+    if (isSaved) setDraft(undefined);
+  }, [isSaved]);
+  const shown = draft ?? stored;
+  const name = label.toLowerCase();
+  return (
+    <>
+      <h2>
+        <label for={`task-${name}`}>{label}</label>
+      </h2>
+      <textarea
+        id={`task-${name}`}
+        rows={6}
+        value={shown.json}
+        placeholder="none"
+        readOnly={!mayOperate}
+        spellcheck={false}
+        onInput={({ currentTarget }) => setDraft({ json: currentTarget.value, revision: shown.revision })}
+      />
+      {isOutdated && !isSaved && (
+        <p role="alert">
+          The {name} has changed since you began to edit it, so your edit cannot be saved.{' '}
+          {label === 'State' && 'Pause the task to keep it from saving. '}
+          <button type="button" class="action small" onClick={() => setDraft(undefined)}>
+            Discard my changes
+          </button>
+        </p>
+      )}
+      <p class="actions">
+        <ActionButton action={save(shown)} isDisabled={shown.json === stored.json} />
+        <ActionButton action={remove} />
+      </p>
+    </>
   );
 }
 

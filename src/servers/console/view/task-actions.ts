@@ -6,23 +6,32 @@ const ACTIONS = {
   Restart: ['restart', 'RestartTask', 'Aborts the run of {task}, and starts the next one when it has returned.'],
   Pause: ['pause', 'PauseTask', 'Stops {task} until you resume it, even across moves and restarts.'],
   Resume: ['resume', 'ResumeTask', 'Ends the pause of {task}.'],
-  Save: ['put', 'PutTask', 'Restarts {task} with this config and its old state, unless the config is unchanged.'],
+  Save: ['put', 'UpdateTask', 'Restarts {task} with this config and its old state, unless the config is unchanged.'],
+  'Set state': ['set-state', 'SetTaskState', 'Restarts {task} from this state. Its current run can no longer save.'],
+  Reset: ['reset', 'ResetTask', 'Permanently removes the state of {task}, and restarts it without one.'],
   Delete: ['rm', 'DeleteTask', 'Stops {task}, and permanently removes its config and its state.'],
 } as const;
 
+/** A config or a state, with the revision at which it was read. */
+export interface TaskValue {
+  readonly json: string;
+  readonly revision: number;
+}
+
 /** Without a key, the action applies to the whole set. */
-export function taskAction(name: keyof typeof ACTIONS, set: string, key?: string, configJson?: string): Action {
+export function taskAction(name: keyof typeof ACTIONS, set: string, key?: string, edit?: TaskValue): Action {
   const [verb, method, text] = ACTIONS[name];
-  const words = [set, key ?? [], configJson ?? []].flat();
+  const words = [set, key ?? [], edit?.json ?? []].flat();
   const firstDash = words.findIndex((word) => word.startsWith('-'));
   const operands = words.map((word, at) => (at === firstDash ? shellOperand(word) : shellWord(word)));
+  const flags = edit === undefined ? [] : [`--expect-revision ${edit.revision}`];
   return {
     name: key === undefined ? `${name} set` : name,
     permission: 'operate',
     text: text.replace('{task}', () => (key === undefined ? `the whole set ${set}` : `the task ${key} of ${set}`)),
-    command: `funkctl tasks ${verb} ${operands.join(' ')}`,
+    command: `funkctl tasks ${verb} ${[...flags, ...operands].join(' ')}`,
     method: `funk.v1.Operations/${method}`,
-    request: { set, key, configJson },
-    ...(name === 'Delete' && { typed: set }),
+    request: { set, key, [name === 'Save' ? 'configJson' : 'stateJson']: edit?.json, revision: edit?.revision },
+    ...((name === 'Delete' || name === 'Reset') && { typed: set }),
   };
 }

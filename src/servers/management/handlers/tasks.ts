@@ -7,8 +7,10 @@ import { decide, needsChecks } from '../../../api/access/access-control.ts';
 import { toAccessError } from '../../../api/access/access-errors.ts';
 import { RefusedError } from '../../../api/handle-errors.ts';
 import { under } from '../../../api/recipe-survey.ts';
+import { PAUSE_TIMEOUT_MS, TaskEditor } from '../../../api/task-editor.ts';
 import * as store from '../../../api/task-store.ts';
-import { countStoredTasks, findDeclarations, findSetsInStore } from '../../../api/task-survey.ts';
+import { countStoredTasks, type Declaration, findDeclarations, findSetsInStore } from '../../../api/task-survey.ts';
+import { timersOf } from '../../../api/timers-of.ts';
 import { decodeValue, EncodingError, encodeValue } from '../../../api/value-codec.ts';
 import { InvalidArgumentError, oneOf } from '../../../base/arguments.ts';
 import type { LocalTasksRequest__Output } from '../../../gen/funk/v1/LocalTasksRequest.ts';
@@ -80,10 +82,12 @@ export const listTasks: Handler<TasksResponse> = async (context, call) => {
 export const getTask: Handler<TasksResponse> = async (context, call) => {
   const reader = await openSet(context, call, 'GetTask', 'readKeys');
   const task = await requireTask(context, reader, call.request.key);
-  const [configJson = '', stateJson = ''] = await Promise.all(
-    ['config', 'state'].map((part) => reader.readStore(`${part}/${task.key}`)),
+  const [config, state] = await Promise.all(
+    (['config', 'state'] as const).map((part) => kvOf(context.handle).get(store.partKey(reader.set, part, task.key))),
   );
-  return { tasks: [{ ...task, configJson, stateJson }], missing: reader.missing };
+  const values = { configJson: config?.text ?? '', stateJson: state?.text ?? '' };
+  const revisions = { configRevision: config?.modRevision ?? 0, stateRevision: state?.modRevision ?? 0 };
+  return { tasks: [{ ...task, ...values, ...revisions }], missing: reader.missing };
 };
 
 /** A restart waits for about a second for the aborted run to return. */
@@ -114,30 +118,76 @@ export const restartTask: Handler<TaskChangeResponse> = async (context, call) =>
   };
 };
 
-export const pauseTask: Handler<TaskChangeResponse> = (context, call) => changePause(context, call, true);
-export const resumeTask: Handler<TaskChangeResponse> = (context, call) => changePause(context, call, false);
+/** A pause stops waiting this long before the call's deadline, so that the caller learns that it is in effect. */
+const RESPONSE_MS = 1_000;
 
-async function changePause(context: HandlerContext, call: Call, isPaused: boolean): Promise<TaskChangeResponse> {
-  const reader = await openSet(context, call, isPaused ? 'PauseTask' : 'ResumeTask', 'writeKeys');
+export const pauseTask: Handler<TaskChangeResponse> = async (context, call) => {
+  const reader = await openSet(context, call, 'PauseTask', 'writeKeys');
   const key = call.request.key || undefined;
-  const wasPaused = (await reader.readStore(key === undefined ? 'paused' : `paused/${key}`)) !== undefined;
-  // A pause can be ended even if its task no longer exists.
-  if (!wasPaused) await (key === undefined ? requireSet(context, reader) : requireTask(context, reader, key));
-  await store.pauseTask(kvOf(context.handle), reader.set, key, isPaused);
-  return { changed: wasPaused !== isPaused, note: isPaused ? '' : await explainIdle(reader, key) };
-}
+  const changed = !(await requirePauseOrTask(context, reader, key));
+  const editor = editorOf(context, reader);
+  // A process that does not respond delays each check of the whole set.
+  const leftMs = Number(call.deadline) - Date.now() - RESPONSE_MS - (key === undefined ? PROCESS_TIMEOUT_MS : 0);
+  const options = { timeoutMs: Math.min(PAUSE_TIMEOUT_MS, leftMs), signal: call.signal };
+  const isIdle = (): Promise<boolean> => readerOf(context, call).isIdle();
+  if (await (key === undefined ? editor.pauseSet(isIdle, options) : editor.pause(key, options))) return { changed };
+  const note = 'a run is still stopping, or its process has not confirmed its end. Pause again to wait longer';
+  return { changed, note, isStopping: true };
+};
+
+export const resumeTask: Handler<TaskChangeResponse> = async (context, call) => {
+  const reader = await openSet(context, call, 'ResumeTask', 'writeKeys');
+  const key = call.request.key || undefined;
+  await requirePauseOrTask(context, reader, key);
+  return { changed: await editorOf(context, reader).resume(key), note: await explainIdle(reader, key) };
+};
 
 export const putTask: Handler<TaskChangeResponse> = async (context, call) => {
   const reader = await openSet(context, call, 'PutTask', 'writeKeys');
-  const { key, configJson } = call.request;
-  const changed = await openStore(context, reader).put(key, parseConfig(configJson));
+  const { key, configJson, revision } = call.request;
+  if (revision !== undefined) throw new InvalidArgumentError('PutTask takes no revision: use UpdateTask');
+  const changed = await storedEditorOf(context, reader, key).put(key, parseValue(configJson, 'config'));
   return { changed, note: await explainIdle(reader, key) };
 };
 
+export const updateTask: Handler<TaskChangeResponse> = async (context, call) => {
+  const reader = await openSet(context, call, 'UpdateTask', 'writeKeys');
+  const { key, configJson, revision } = call.request;
+  if (revision === undefined)
+    throw new InvalidArgumentError("UpdateTask needs the task's config_revision from GetTask");
+  const config = parseValue(configJson, 'config');
+  const { changed } = await storedEditorOf(context, reader, key).update(key, () => config, revision);
+  return { changed, note: await explainIdle(reader, key) };
+};
+
+export const setTaskState: Handler<TaskChangeResponse> = (context, call) => replaceState(context, call, 'SetTaskState');
+export const resetTask: Handler<TaskChangeResponse> = (context, call) => replaceState(context, call, 'ResetTask');
+
+async function replaceState(
+  context: HandlerContext,
+  call: Call,
+  method: 'SetTaskState' | 'ResetTask',
+): Promise<TaskChangeResponse> {
+  const reader = await openSet(context, call, method, 'writeKeys');
+  const { key, stateJson, revision } = call.request;
+  const state = method === 'ResetTask' ? undefined : parseValue(stateJson, 'state');
+  store.taskKey(key, 'key');
+  // A state can be changed even if no process has its task, as after the key has left a list.
+  const hasState = (await reader.readStore(`state/${key}`)) !== undefined;
+  if (!hasState && reader.kind === 'list') await requireTask(context, reader, key);
+  else if (!hasState) await requireSet(context, reader);
+  await editorOf(context, reader).setState(key, state, revision);
+  return { changed: true, note: await explainIdle(reader, key) };
+}
+
 export const deleteTask: Handler<TaskChangeResponse> = async (context, call) => {
   const reader = await openSet(context, call, 'DeleteTask', 'writeKeys');
+  const { key, revision } = call.request;
+  if (revision !== undefined) throw new InvalidArgumentError('DeleteTask takes no revision');
   await requireSet(context, reader);
-  return { changed: await openStore(context, reader).delete(call.request.key) };
+  const changed = await storedEditorOf(context, reader, key).delete(key);
+  const isPaused = (await reader.readStore(`paused/${key}`)) !== undefined;
+  return { changed, note: isPaused ? 'its key stays paused until you resume it' : '' };
 };
 
 export const readLocalTasks: UnaryHandler<LocalTasksRequest__Output, LocalTasksResponse> = async (context, call) => {
@@ -176,8 +226,12 @@ async function authorize(
 }
 
 async function openSet(context: HandlerContext, call: Call, method: string, kind: Access): Promise<SetReader> {
+  await authorize(context, call, call.request.set, method, kind);
+  return readerOf(context, call);
+}
+
+function readerOf(context: HandlerContext, call: Call): SetReader {
   const { set } = call.request;
-  await authorize(context, call, set, method, kind);
   return new SetReader(context, call, set, findDeclarations(context.handle.view()).get(set));
 }
 
@@ -194,12 +248,30 @@ async function requireTask(context: HandlerContext, reader: SetReader, key: stri
   return task;
 }
 
+/** Resolves with whether the task or the set is paused. A pause can be ended even if its task no longer exists. */
+async function requirePauseOrTask(
+  context: HandlerContext,
+  reader: SetReader,
+  key: string | undefined,
+): Promise<boolean> {
+  if ((await reader.readStore(key === undefined ? 'paused' : `paused/${key}`)) !== undefined) return true;
+  await (key === undefined ? requireSet(context, reader) : requireTask(context, reader, key));
+  return false;
+}
+
 function describeMissing({ missing: [first] }: SetReader): string {
   return first === undefined ? '' : `, as far as is known without node ${first.nodeId} (${first.reason})`;
 }
 
-function openStore({ handle }: HandlerContext, { set, kind }: SetReader): store.TaskStore {
-  if (kind === 'stored') return store.openTaskStore(kvOf(handle), set);
+function editorOf({ handle }: HandlerContext, { set }: SetReader): TaskEditor {
+  const declarations = (): Declaration[] => findDeclarations(handle.view()).get(set) ?? [];
+  return new TaskEditor({ kv: kvOf(handle), timers: () => timersOf(handle), declarations }, set);
+}
+
+function storedEditorOf(context: HandlerContext, reader: SetReader, key: string): TaskEditor {
+  const { set, kind } = reader;
+  store.taskKey(key, 'key');
+  if (kind === 'stored') return editorOf(context, reader);
   throw new RefusedError(
     `${set} is not a stored set: its ${kind === 'list' ? 'keys come' : 'count comes'} from the application`,
   );
@@ -213,23 +285,23 @@ async function explainIdle(reader: SetReader, key: string | undefined): Promise<
 }
 
 /** Accepts what `GetTask` returns, so that an edit keeps a `Date` or a `Map`. */
-function parseConfig(json: string): unknown {
+function parseValue(json: string, name: 'config' | 'state'): unknown {
   const tooLarge = new InvalidArgumentError(
-    `the config is larger than the limit of ${store.TASK_VALUE_BYTES_MAX} bytes`,
+    `the ${name} is larger than the limit of ${store.TASK_VALUE_BYTES_MAX} bytes`,
   );
   if (Buffer.byteLength(json) > TASK_JSON_BYTES_MAX) throw tooLarge;
-  let config: unknown;
+  let value: unknown;
   try {
-    config = decodeValue(JSON.stringify(JSON.parse(json)));
-    encodeValue(config, 'config', store.TASK_VALUE_BYTES_MAX);
+    value = decodeValue(JSON.stringify(JSON.parse(json)));
+    encodeValue(value, name, store.TASK_VALUE_BYTES_MAX);
   } catch (error) {
     if (error instanceof EncodingError && error.reason === 'size') throw tooLarge;
     throw new InvalidArgumentError(
-      'the config must be JSON, such as {"url":"https://example.com"} or "text", and not deeply nested',
+      `the ${name} must be JSON, such as {"url":"https://example.com"} or "text", and not deeply nested`,
     );
   }
   const numbers = json.replace(/"(?:[^"\\]|\\.)*"/g, '').match(/\d[\d.e+-]*/gi) ?? [];
   if (numbers.some((text) => !Number.isFinite(Number(text)) || (/^\d+$/.test(text) && String(Number(text)) !== text)))
-    throw new InvalidArgumentError('the config has a number that JavaScript cannot represent: put it in quotes');
-  return config;
+    throw new InvalidArgumentError(`the ${name} has a number that JavaScript cannot represent: put it in quotes`);
+  return value;
 }

@@ -16,6 +16,8 @@ const APPLICATION_TIMEOUT_MS = 1_500;
 export const PROCESS_TIMEOUT_MS = 2_500;
 const CONCURRENCY = 32;
 const NO_TOTALS = { tasks: 0, running: 0, failing: 0, paused: 0, digest: 0 } as const;
+/** Only `GetTask` sets these fields. */
+export const NO_VALUES = { configJson: '', stateJson: '', configRevision: 0, stateRevision: 0 } as const;
 
 export type ProcessPage = LocalTaskPage__Output;
 export type QueryKind = 'count' | 'list' | 'show';
@@ -42,7 +44,7 @@ export function readOwnPages(
 ): Promise<ProcessPage[]> {
   const list = { after: key || undefined, limit: pageLimit(limit), onlyFailing, search };
   const request: TaskRequest = kind === 'list' ? { kind, ...list } : { kind, key, search };
-  const own = { nodeId: context.handle.view().id, configJson: '', stateJson: '' };
+  const own = { nodeId: context.handle.view().id, ...NO_VALUES };
   return Promise.all(
     sets.map(async (set) => {
       const page = await callApplication(context, set, request);

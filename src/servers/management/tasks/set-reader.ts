@@ -3,14 +3,14 @@ import { KvClient, sendThroughHandle } from '../../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../../api/node-handle.ts';
 import type { ReadRange } from '../../../api/recipe-survey.ts';
 import { taskPrefix } from '../../../api/task-store.ts';
-import { countStoredTasks, type Declaration } from '../../../api/task-survey.ts';
+import { countStoredTasks, type Declaration, isSetPaused } from '../../../api/task-survey.ts';
 import type { MissingProcess__Output } from '../../../gen/funk/v1/MissingProcess.ts';
 import type { TaskInfo__Output } from '../../../gen/funk/v1/TaskInfo.ts';
 import type { TaskSetSummary__Output } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TasksRequest } from '../../../gen/funk/v1/TasksRequest.ts';
 import { TASK_LIST_MAX } from '../../../model/workloads/task-requests.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
-import { pageLimit, type ProcessPage, type QueryKind, readProcesses } from './process-pages.ts';
+import { NO_VALUES, pageLimit, type ProcessPage, type QueryKind, readProcesses } from './process-pages.ts';
 
 /** A call starts no further page after this long, which leaves it time for one that times out. */
 const SCAN_MS = 4_000;
@@ -120,10 +120,18 @@ export class SetReader {
     return unread === '' ? { ...page, count } : page;
   }
 
+  /** Returns true if every process knows that all tasks are paused, and has no run left. */
+  async isIdle(): Promise<boolean> {
+    const pages = await this.#read('count', {});
+    return this.missing.length === 0 && pages.every((page) => page.paused === page.tasks && page.unfinishedRuns === 0);
+  }
+
   /** `pages` are the processes' counts. */
   async summarize(pages: readonly ProcessPage[]): Promise<TaskSetSummary__Output> {
-    const { isPaused, ...stored } = await countStoredTasks(rangeOf(this.#context.handle), this.set);
-    const sources = pages.length === 0 ? [{ ...stored, running: 0, failing: 0, digest: 0 }] : pages;
+    const read = rangeOf(this.#context.handle);
+    const isPaused = await isSetPaused(read, this.set);
+    const sources =
+      pages.length === 0 ? [{ ...(await countStoredTasks(read, this.set)), running: 0, failing: 0, digest: 0 }] : pages;
     const counts = this.#add(sources) ?? (await this.#countByKey(Math.max(...pages.map(({ tasks }) => tasks))));
     return { name: this.set, kind: this.kind, processes: this.processes, ...counts, isPaused, missing: this.missing };
   }
@@ -214,14 +222,14 @@ export class SetReader {
     };
     const keys = await readKeys('config', TASK_LIST_MAX + 1);
     const last = keys.splice(TASK_LIST_MAX).length > 0 ? keys.at(-1) : undefined;
-    const [isSetPaused, paused] = [
+    const [areAllPaused, paused] = [
       (await this.readStore('paused')) !== undefined,
       new Set(await readKeys('paused', 0, last)),
     ];
-    return { tasks: keys.map((key) => this.#storedRow(key, isSetPaused || paused.has(key))), nextKey: last ?? '' };
+    return { tasks: keys.map((key) => this.#storedRow(key, areAllPaused || paused.has(key))), nextKey: last ?? '' };
   }
 
   #storedRow(key: string, isPaused: boolean): Row {
-    return { ...NO_RUN, key, status: isPaused ? 'paused' : this.#unclaimed, configJson: '', stateJson: '' };
+    return { ...NO_RUN, key, status: isPaused ? 'paused' : this.#unclaimed, ...NO_VALUES };
   }
 }
