@@ -56,8 +56,8 @@ export async function countStoredTasks(
 ): Promise<{ readonly tasks: number; readonly paused: number }> {
   const rangeOf = (part: TaskPart) => under(partKey(set, part, ''));
   const count = async (part: TaskPart): Promise<number> => (await read({ ...rangeOf(part), countOnly: true })).count;
-  const [tasks, pauses] = await Promise.all([count('config'), count('paused')]);
-  if (await isSetPaused(read, set)) return { tasks, paused: tasks };
+  const [tasks, pauses, isPaused] = await Promise.all([count('config'), count('paused'), isSetPaused(read, set)]);
+  if (isPaused) return { tasks, paused: tasks };
   if (pauses === 0 || tasks + pauses > MATCHED_KEYS_MAX) return { tasks, paused: Math.min(tasks, pauses) };
   const readKeys = async (part: TaskPart): Promise<Set<string>> => {
     const { kvs } = await read({ ...rangeOf(part), limit: MATCHED_KEYS_MAX, keysOnly: true });

@@ -129,9 +129,11 @@ export class SetReader {
   /** `pages` are the processes' counts. */
   async summarize(pages: readonly ProcessPage[]): Promise<TaskSetSummary__Output> {
     const read = rangeOf(this.#context.handle);
-    const isPaused = await isSetPaused(read, this.set);
-    const sources =
-      pages.length === 0 ? [{ ...(await countStoredTasks(read, this.set)), running: 0, failing: 0, digest: 0 }] : pages;
+    const [isPaused, stored] = await Promise.all([
+      isSetPaused(read, this.set),
+      pages.length === 0 ? countStoredTasks(read, this.set) : undefined,
+    ]);
+    const sources = stored === undefined ? pages : [{ ...stored, running: 0, failing: 0, digest: 0 }];
     const counts = this.#add(sources) ?? (await this.#countByKey(Math.max(...pages.map(({ tasks }) => tasks))));
     return { name: this.set, kind: this.kind, processes: this.processes, ...counts, isPaused, missing: this.missing };
   }
