@@ -3,7 +3,8 @@ import { either, InvalidArgumentError, isText, kind, wholeNumber, type Check } f
 import { compareBytes } from '../base/bytes.ts';
 import type { KeyValue } from '../model/kv/kv.ts';
 import { TASK_SET_NAME } from '../model/workloads/task-sets.ts';
-import type { KvClient } from './kv/kv-client.ts';
+import type { KvKeys } from './kv/kv-arguments.ts';
+import type { KvClient, KvRangeOptions } from './kv/kv-client.ts';
 import type { KvText } from './kv/kv-entries.ts';
 import { decodeValue, EncodingError, encodeValue } from './value-codec.ts';
 
@@ -89,53 +90,62 @@ export async function readEntry(kv: TaskKv, key: string): Promise<TaskEntry | un
 }
 
 export async function readRecord(kv: TaskKv, set: string, key: string): Promise<TaskRecord | undefined> {
-  const { kvs, revision } = await kv.range(partKey(set, 'config', key));
-  const keys = [partKey(set, 'state', key), partKey(set, 'paused', key), partKey(set, 'paused')];
-  const [state, pause, setPause] = await Promise.all(keys.map((one) => readEntry(kv, one)));
-  return toRecord(key, { config: kvs[0], state, pause, setPause }, revision);
+  return (await readRecords(kv, set, (part) => partKey(set, part, key))).records[0];
 }
 
 export async function* listRecords(kv: TaskKv, set: string, from: string | undefined): AsyncGenerator<TaskRecord> {
-  const byBytes = (a: string, b: string): number => compareBytes(Buffer.from(a), Buffer.from(b));
-  for (let after = from; ;) {
-    const readPage = async (part: TaskPart) => {
-      const base = partKey(set, part, '');
-      const range = { key: after === undefined ? base : `${base}${after}\0`, end: `${partKey(set, part)}0` };
-      const { kvs, more, revision } = await kv.range(range, { limit: TASK_PAGE_KEYS });
-      const entries = new Map(kvs.map((entry) => [entry.keyText.slice(base.length), entry]));
-      return { entries, revision, last: more ? [...entries.keys()].slice(-1) : [] };
-    };
-    const configs = await readPage('config');
-    const [states, pauses, setPause] = await Promise.all([
-      readPage('state'),
-      readPage('paused'),
-      readEntry(kv, partKey(set, 'paused')),
-    ]);
-    const pages = [configs, states, pauses];
-    // Beyond the end of the shortest page, a task's other parts have not been read yet.
-    const [end] = pages.flatMap(({ last }) => last).sort(byBytes);
-    for (const key of [...new Set(pages.flatMap(({ entries }) => [...entries.keys()]))].sort(byBytes)) {
-      if (end !== undefined && byBytes(key, end) > 0) break;
-      const [config, state, pause] = pages.map(({ entries }) => entries.get(key));
-      const record = toRecord(key, { config, state, pause, setPause }, configs.revision);
-      if (record !== undefined) yield record;
-    }
-    if (end === undefined) return;
-    after = end;
-  }
+  let after = from;
+  do {
+    const first = after === undefined ? '' : `${after}\0`;
+    const page = await readRecords(kv, set, (part, last) => ({
+      key: partKey(set, part, first),
+      end: last === undefined ? `${partKey(set, part)}0` : partKey(set, part, `${last}\0`),
+    }));
+    yield* page.records;
+    after = page.end;
+  } while (after !== undefined);
 }
 
 /**
- * The config has been read first, at `revision`. A newer state may belong to a stored task that has been created since,
- * which must not appear without its config.
+ * Reads one page of records, which is complete up to the key `end`, if there is one. The parts are read separately, so the
+ * configs are read before and after the others. Otherwise, a task that is being created could appear without its config,
+ * and one that is being deleted without its state.
  */
-function toRecord(
-  key: string,
-  { config, state, pause, setPause }: Record<'config' | 'state' | 'pause' | 'setPause', TaskEntry | undefined>,
-  revision: number,
-): TaskRecord | undefined {
-  const hadState = state !== undefined && state.createRevision <= revision;
-  if (config === undefined && !hadState && pause?.text !== PAUSED_WITHOUT_CONFIG) return undefined;
-  const isPaused = (pause ?? setPause) !== undefined;
-  return { key, config: config && decodeValue(config.text), state: state && decodeValue(state.text), isPaused };
+async function readRecords(
+  kv: TaskKv,
+  set: string,
+  keysOf: (part: TaskPart, last?: string) => KvKeys,
+): Promise<{ readonly records: TaskRecord[]; readonly end: string | undefined }> {
+  const readPage = async (part: TaskPart, options: KvRangeOptions = { limit: TASK_PAGE_KEYS }, last?: string) => {
+    const { kvs, more, revision } = await kv.range(keysOf(part, last), options);
+    const entries = new Map(kvs.map((entry) => [entry.keyText.slice(partKey(set, part, '').length), entry]));
+    return { entries, revision, last: more ? [...entries.keys()].slice(-1) : [] };
+  };
+  const configs = await readPage('config');
+  const [states, pauses, setPause] = await Promise.all([
+    readPage('state'),
+    readPage('paused'),
+    readEntry(kv, partKey(set, 'paused')),
+  ]);
+  const lastConfig = [...configs.entries.keys()].at(-1);
+  const remaining = lastConfig === undefined ? configs : await readPage('config', { keysOnly: true }, lastConfig);
+  const pages = [configs, states, pauses];
+  // Beyond the end of the shortest page, a task's other parts have not been read yet.
+  const [end] = pages.flatMap(({ last }) => last).sort(byBytes);
+  const keys = [...new Set(pages.flatMap(({ entries }) => [...entries.keys()]))].sort(byBytes);
+  const records = keys.flatMap((key) => {
+    const [config, state, pause] = pages.map(({ entries }) => entries.get(key));
+    const exists =
+      config === undefined
+        ? (state !== undefined && state.createRevision <= configs.revision) || pause?.text === PAUSED_WITHOUT_CONFIG
+        : config.createRevision === remaining.entries.get(key)?.createRevision;
+    if (!exists || (end !== undefined && byBytes(key, end) > 0)) return [];
+    const isPaused = (pause ?? setPause) !== undefined;
+    return { key, config: config && decodeValue(config.text), state: state && decodeValue(state.text), isPaused };
+  });
+  return { records, end };
+}
+
+function byBytes(a: string, b: string): number {
+  return compareBytes(Buffer.from(a), Buffer.from(b));
 }

@@ -197,6 +197,26 @@ describe('the calls', () => {
     assert.deepEqual(await keysIn(leader), ['funknode-tasks/hooks/config/acme']);
   });
 
+  it('never show half of a task that is being created or deleted', async (t) => {
+    const { leader } = await start(t);
+    const store = taskStore(leader, 'hooks');
+    const create = (): Promise<unknown> => store.put('acme', 1).then(() => store.setState('acme', 2));
+    for (const change of [create, () => store.delete('acme')])
+      for (const read of ['get', 'list'] as const) {
+        await (change === create ? store.delete('acme') : create());
+        // The change is made between the reads of the config and of the state.
+        let changed: Promise<unknown> | undefined;
+        const range: KvClient['range'] = async (...args) => {
+          const result = await leader.kv.range(...args);
+          changed ??= change();
+          await changed;
+          return result;
+        };
+        const reader = taskStore({ range, txn: () => assert.fail() } as unknown as KvClient, 'hooks');
+        assert.equal(read === 'get' ? await reader.get('acme') : (await collect(reader.list()))[0], undefined);
+      }
+  });
+
   it('leave nothing in the store when a key is gone', async (t) => {
     const cluster = await start(t);
     const save: AnyTask = ({ state, sleep }) => state.set(1).then(() => sleep(Infinity));

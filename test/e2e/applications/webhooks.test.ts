@@ -44,7 +44,7 @@ async function startService(t: TestContext, options: object, isCareless = false)
     const isBusy = (): boolean =>
       KINDS.every((kind) => {
         const done = calls.slice(from).filter(({ call, outcome }) => call === kind && outcome === 'done');
-        return done.length >= 10 && Map.groupBy(done, (one) => Object(one).node).size >= 2;
+        return done.length >= 4 && Map.groupBy(done, (one) => Object(one).node).size >= 2;
       });
     await until('every kind of call', isBusy, 90_000);
   };
@@ -54,6 +54,8 @@ async function startService(t: TestContext, options: object, isCareless = false)
     const findings = recorder.judge(calls);
     const counts = [...[...groups].sort(([a], [b]) => a.localeCompare(b)), ...Object.entries(findings)];
     t.diagnostic(counts.map(([name, found]) => `${name}: ${found.length}`).join(', '));
+    if (!isCareless)
+      for (const found of Object.values(findings).flat().slice(0, 10)) t.diagnostic(JSON.stringify(found));
     return findings;
   };
   return { deployment, startWorker, whenBusy, finish };
@@ -75,7 +77,7 @@ for (const isSecured of [false, true])
 
 it('has all three if the operators use get, put and the store itself', async (t) => {
   const { whenBusy, finish } = await startService(t, {}, true);
-  for (let round = 0; round < 8; round++) await whenBusy();
+  for (let round = 0; round < 15; round++) await whenBusy();
   const { lostEdits, revivedTasks, fencedWrites } = await finish();
   assert.deepEqual([lostEdits.length > 0, revivedTasks.length > 0, fencedWrites.length > 0], [true, true, true]);
 });
