@@ -9,7 +9,7 @@ import type { Revision } from '../model/kv/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import { parseTaskNumber, type TaskSetInfo } from '../model/workloads/task-sets.ts';
 import { sleep } from './abortable.ts';
-import type { KvCompareInput, KvOperationInput } from './kv/kv-arguments.ts';
+import type { KvCompareInput, KvKeys, KvOperationInput } from './kv/kv-arguments.ts';
 import { TaskConflictError, TaskNotFoundError } from './task-errors.ts';
 import {
   CLAIM_PARTS,
@@ -45,6 +45,11 @@ export interface TaskPauseOptions {
   readonly timeoutMs?: number;
   /** Ends the wait, which then rejects with the signal's reason. The task may already be paused. */
   readonly signal?: AbortSignal;
+}
+
+interface TransactionParts {
+  readonly conditions: readonly KvCompareInput[];
+  readonly operations: readonly KvOperationInput[];
 }
 
 export class TaskEditor {
@@ -112,7 +117,7 @@ export class TaskEditor {
       // The runs of a stored task depend on its config, so they need no fence.
       const { conditions, operations } =
         config !== undefined || this.#source.declarations()?.some(({ isStored }) => isStored) === true
-          ? { conditions: [], operations: this.#deletions(task, 'config', 'fence', ...CLAIM_PARTS) }
+          ? await this.#prepareRemoval(task)
           : await this.#prepareFence(task);
       const { succeeded, results } = await this.#kv.txn(
         [this.#isSameTask(task, config), ...conditions],
@@ -162,11 +167,21 @@ export class TaskEditor {
     return parts.map((part) => ({ kind: 'delete', key: partKey(this.#set, part, task) }));
   }
 
+  /** Returns the parts of a transaction that remove a stored task. Its pause stays, but must not keep it listed. */
+  async #prepareRemoval(task: string): Promise<TransactionParts> {
+    const key = partKey(this.#set, 'paused', task);
+    const pause = await readEntry(this.#kv, key);
+    const operations = this.#deletions(task, 'config', 'fence', ...CLAIM_PARTS);
+    operations.push({ kind: 'put', key: partKey(this.#set, 'stored'), value: '' });
+    if (pause?.text !== PAUSED_WITHOUT_CONFIG) return { conditions: [], operations };
+    return { conditions: [isUnchanged(key, pause)], operations: [...operations, { kind: 'put', key, value: '' }] };
+  }
+
   /**
    * Returns the parts of a transaction that fence the current run. The key `fence` restarts it, and keeps it from taking
    * a claim. Revoking the claim that it already has rejects its writes, even in a process of 0.11.0.
    */
-  async #prepareFence(task: string): Promise<{ conditions: KvCompareInput[]; operations: KvOperationInput[] }> {
+  async #prepareFence(task: string): Promise<TransactionParts> {
     const keys = CLAIM_PARTS.map((part) => partKey(this.#set, part, task));
     const claims = await Promise.all(keys.map((key) => readEntry(this.#kv, key)));
     const operations: KvOperationInput[] = [{ kind: 'put', key: partKey(this.#set, 'fence', task), value: '' }];
@@ -186,20 +201,31 @@ export class TaskEditor {
     return { key, target: 'createRevision', relation: 'equal', operand: config?.createRevision ?? 0 };
   }
 
-  /** Returns the config of a stored task. If no declaration is known, a set counts as stored if it has any config. */
+  /** Returns the config of a stored task. */
   async #requireTask(task: string): Promise<TaskEntry | undefined> {
     const config = await this.#readConfig(task);
     if (config !== undefined) return config;
     const declared = this.#source.declarations() ?? [];
-    const configs = { prefix: partKey(this.#set, 'config', '') };
     const mayExist =
       declared.length === 0
-        ? (await this.#kv.range(configs, { limit: 1, keysOnly: true })).count === 0
+        ? await this.#mayExistWithoutConfig(task)
         : declared.some(({ isStored, count }) =>
             count === undefined ? isStored !== true : (parseTaskNumber(task) ?? count) < count,
           );
     if (mayExist) return undefined;
     throw new TaskNotFoundError(this.#set);
+  }
+
+  /** Without a declaration, a set counts as stored if it has ever had a config, unless the task has a state. */
+  async #mayExistWithoutConfig(task: string): Promise<boolean> {
+    const exists = async (keys: KvKeys): Promise<boolean> =>
+      (await this.#kv.range(keys, { limit: 1, keysOnly: true })).count > 0;
+    // The configs are read first, because the deletion of the last one writes the mark.
+    if (await exists({ prefix: partKey(this.#set, 'config', '') })) return false;
+    return (
+      !(await exists({ key: partKey(this.#set, 'stored') })) ||
+      (await exists({ key: partKey(this.#set, 'state', task) }))
+    );
   }
 
   async #awaitRuns(isIdle: () => Promise<boolean>, options: TaskPauseOptions): Promise<boolean> {

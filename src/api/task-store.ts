@@ -60,8 +60,11 @@ export type TaskEntry = KeyValue & KvText;
  * - `pause-pending`: Somebody waits for the paused run to return. The task's owner then deletes this key.
  * - `run`, `run-number`: The claim of the run that may write the state. A number and a name have different shards, so
  *   their tokens cannot be compared.
+ *
+ * The key `funknode-tasks/SET/stored` is written when a stored task is deleted, so that the set is still known to be
+ * stored after its last task is gone.
  */
-export type TaskPart = 'config' | 'fence' | 'pause-pending' | 'paused' | 'run' | 'run-number' | 'state';
+export type TaskPart = 'config' | 'fence' | 'pause-pending' | 'paused' | 'run' | 'run-number' | 'state' | 'stored';
 export const CLAIM_PARTS = ['run', 'run-number'] as const;
 
 export function taskPrefix(set: string): string {

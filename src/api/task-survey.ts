@@ -15,11 +15,25 @@ export interface Declaration extends TaskSetInfo {
 }
 
 /** Returns the sets of the live members, by name. A non-member never runs tasks, so its sets do not count. */
-export function findDeclarations({ members, clusterId }: NodeView): Map<string, Declaration[]> {
+export function findDeclarations(view: NodeView): Map<string, Declaration[]> {
+  return declarationsOf(view, () => false);
+}
+
+/** Also includes a member that gossip has given up on, but that still owns shards, and so may still run tasks. */
+export function findPossibleRunners(view: NodeView, set: string): Declaration[] {
+  return (
+    declarationsOf(view, (name) => view.shardMap?.owners.some(({ node }) => node === name) === true).get(set) ?? []
+  );
+}
+
+function declarationsOf(
+  { members, clusterId }: NodeView,
+  mayRun: (node: string) => boolean,
+): Map<string, Declaration[]> {
   const sets = new Map<string, Declaration[]>();
   for (const { name: node, status, tags } of members) {
     const isOurs = (tags.get(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
-    if (status !== 'alive' || !isOurs || tags.get(TAG_ROLE) === 'non-member') continue;
+    if ((status !== 'alive' && !mayRun(node)) || !isOurs || tags.get(TAG_ROLE) === 'non-member') continue;
     for (const set of parseTaskSets(tags.get(TAG_TASKS))) {
       const declarations = sets.get(set.name) ?? [];
       declarations.push({ ...set, node });

@@ -3,6 +3,7 @@
  * that it has, and the fence of a key that the set no longer has, which would otherwise stay in the store forever.
  */
 import { sleep } from '../api/abortable.ts';
+import type { KvOperationInput } from '../api/kv/kv-arguments.ts';
 import { CLAIM_PARTS, partKey, type TaskKv, type TaskPart } from '../api/task-store.ts';
 import { backoffMs } from '../base/backoff.ts';
 import type { Revision } from '../model/kv/kv.ts';
@@ -45,11 +46,13 @@ export class IdleMarks {
     if (this.#deleting.get(key) === revision) return;
     this.#deleting.set(key, revision);
     const parts = part === 'fence' ? [part, ...CLAIM_PARTS] : [part];
-    const deletions = parts.map((one) => ({ kind: 'delete', key: partKey(set, one, task) }) as const);
+    const operations = parts.map((one): KvOperationInput => ({ kind: 'delete', key: partKey(set, one, task) }));
+    // The key may move to a process whose watch has not delivered the pause yet. That run must not get the state.
+    if (part === 'pause-pending') operations.push({ kind: 'put', key: partKey(set, 'fence', task), value: '' });
     const isSameMark = { key, target: 'modRevision', relation: 'equal', operand: revision } as const;
     for (let retries = 0; !signal.aborted && findDue(part, task) === revision; retries++) {
       try {
-        await inSlot(kv, () => kv.txn([isSameMark], deletions));
+        await inSlot(kv, () => kv.txn([isSameMark], operations));
         break;
       } catch {
         // The node reports a store that is unavailable, and `pause` that it has had no confirmation.

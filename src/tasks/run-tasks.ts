@@ -3,7 +3,7 @@ import type { KvClient } from '../api/kv/kv-client.ts';
 import { findHost, hostOf } from '../api/node-host.ts';
 import type { TaskSource } from '../api/task-editor.ts';
 import { type TaskKv, taskSetName, TASK_KEY_BYTES_MAX } from '../api/task-store.ts';
-import { findDeclarations } from '../api/task-survey.ts';
+import { findPossibleRunners } from '../api/task-survey.ts';
 import { timersOf } from '../api/timers-of.ts';
 import {
   booleanValue,
@@ -138,7 +138,7 @@ function sourceOf(source: FunkNode | KvClient, name: string): TaskSource {
     declarations: () => {
       const view = host?.handle()?.view();
       const own = host?.taskSets.get(name)?.info ?? [];
-      return view && [own, findDeclarations(view).get(name) ?? []].flat();
+      return view && [own, findPossibleRunners(view, name)].flat();
     },
   };
 }

@@ -125,7 +125,10 @@ describe('update', () => {
     await store.put('acme', 1);
     const revival = store.update('acme', async () => Number(await store.delete('acme')) + 1);
     await assert.rejects(revival, { code: 'FUNK_TASK_NOT_FOUND' });
-    assert.deepEqual(await keysIn(cluster.leader), []);
+    const remote = taskStore(cluster.leader.kv, 'hooks');
+    for (const call of [() => remote.setState('acme', 1), () => remote.pause('acme')])
+      await assert.rejects(call, { code: 'FUNK_TASK_NOT_FOUND' });
+    assert.deepEqual(await keysIn(cluster.leader), ['funknode-tasks/hooks/stored']);
     await store.put('acme', 1);
     const outrun = store.update('acme', async (count) => -Number(await store.put('acme', count + 1)));
     await Promise.all([assert.rejects(outrun, { code: 'FUNK_TASK_CONFLICT' }), cluster.advance(31_000)]);
@@ -217,7 +220,7 @@ describe('the calls', () => {
       }
   });
 
-  it('leave nothing in the store when a key is gone', async (t) => {
+  it('leave nothing of a key in the store when it is gone', async (t) => {
     const cluster = await start(t);
     const save: AnyTask = ({ state, sleep }) => state.set(1).then(() => sleep(Infinity));
     const list = runTasks(cluster.leader, 'list', ['a', 'b'], save);
@@ -231,7 +234,16 @@ describe('the calls', () => {
     for (const key of ['a', 'b', 'never'])
       for (const name of ['list', 'stored']) await taskStore(cluster.leader.kv, name).delete(key);
     await cluster.advance(500);
-    assert.deepEqual(await keysIn(cluster.leader), []);
+    assert.deepEqual(await keysIn(cluster.leader), ['funknode-tasks/stored/stored']);
+  });
+
+  it('do not list a deleted task that was paused before it was created', async (t) => {
+    const cluster = await start(t);
+    const store = taskStore(cluster.leader, 'hooks');
+    await Promise.all([store.pause('acme'), cluster.advance(2_000)]);
+    await store.put('acme', 1);
+    await store.delete('acme');
+    assert.equal(await store.get('acme'), undefined);
   });
 
   for (const size of [10, 1_000])

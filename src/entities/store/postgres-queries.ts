@@ -240,7 +240,10 @@ function openPool(connectionString: string): PostgresPool {
   try {
     pg = createRequire(import.meta.url)('pg') as typeof pg;
   } catch (cause) {
-    throw new InvalidArgumentError('options.postgres requires the package pg: run `npm install pg`', { cause });
+    throw new InvalidArgumentError(
+      `options.postgres requires the package pg: run \`npm install pg\` (${errorMessage(cause).split('\n', 1)[0]})`,
+      { cause },
+    );
   }
   const timeouts = { connectionTimeoutMillis: 5_000, query_timeout: CLIENT_TIMEOUT_MS };
   return new pg.Pool({ connectionString, max: POOL_SIZE, ...timeouts });

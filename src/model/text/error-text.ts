@@ -1,5 +1,6 @@
 /** Converts thrown values to text. Any value can be thrown, so these functions accept anything and never throw. */
 import { describeValue } from '../../base/arguments.ts';
+import { HIDDEN, unlessSecret } from '../../base/secret-text.ts';
 
 /** The length of an error that is saved in the store, or kept for a report. */
 export const STORED_ERROR_CHARS_MAX = 1_000;
@@ -10,6 +11,7 @@ const ERRORS_MAX = 12;
 const MEMBERS_MAX = 4;
 const FIELDS_MAX = 8;
 const NAME_CHARS_MAX = 100;
+const URL_CREDENTIALS = /:\/\/[^/\s@]*@/g;
 const UNPRINTABLE = 'a value that cannot be converted to text';
 
 /** One error's text, and the separator that precedes it. */
@@ -34,7 +36,9 @@ export function errorMessage(error: unknown, charsMax: number = ERROR_CHARS_MAX)
     seen.add(value);
     const code = codeOf(value);
     const isOwn = code.startsWith('FUNK_');
-    const text = shortened(messageOf(value), ERROR_CHARS_MAX);
+    const isError = value === error || typeof field(value, 'message') === 'string';
+    // A cause can be any value, such as the URL of a webhook.
+    const text = isError ? topMessage(value) : unlessSecret(topMessage(value));
     const first = parts.length;
     if (text !== '' && !has(text)) parts.push({ separator, text });
     if (isOwn) return;
@@ -55,6 +59,11 @@ export function errorMessage(error: unknown, charsMax: number = ERROR_CHARS_MAX)
   };
   visit(error, '');
   return joined(parts, charsMax);
+}
+
+/** Returns only the message of the thrown value itself, for a remote caller, who must not learn its causes. */
+export function topMessage(error: unknown): string {
+  return shortened(messageOf(error), ERROR_CHARS_MAX).replace(URL_CREDENTIALS, `://${HIDDEN}@`);
 }
 
 /** Puts the error's class before {@link errorMessage}, for an error that indicates a bug. */
@@ -132,9 +141,11 @@ function messageOf(value: unknown): string {
   }
 }
 
+/** Text is left out, because an object such as a request's options can contain a password. */
 function fieldsOf(value: object): string {
+  const describe = (one: unknown): string => (typeof one === 'string' ? 'text' : describeValue(one));
   const names = Object.keys(value);
-  const shown = names.slice(0, FIELDS_MAX).map((name) => `${name}: ${describeValue(field(value, name))}`);
+  const shown = names.slice(0, FIELDS_MAX).map((name) => `${name}: ${describe(field(value, name))}`);
   return names.length === 0 ? '{}' : `{ ${shown.join(', ')}${names.length > FIELDS_MAX ? ', …' : ''} }`;
 }
 

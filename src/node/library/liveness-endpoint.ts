@@ -1,4 +1,5 @@
 /** Responds to liveness probes without running a node. */
+import { errorMessage } from '../../model/text/error-text.ts';
 import { isIP } from 'node:net';
 import { checkCall, optional } from '../../base/arguments.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../../core/liveness/config.ts';
@@ -38,7 +39,10 @@ export class LivenessEndpoint implements AsyncDisposable {
     try {
       return new LivenessEndpoint(runtime, await runtime.open(at));
     } catch (cause) {
-      throw new LivenessSettingsError(`cannot listen for liveness checks at ${formatEndpoint(at)}`, { cause });
+      throw new LivenessSettingsError(
+        `cannot listen for liveness checks at ${formatEndpoint(at)}: ${errorMessage(cause)}`,
+        { cause },
+      );
     }
   }
 

@@ -2,11 +2,12 @@
  * A pure function that decides where to send a request, based on the current state. Callers call it again when the
  * state changes.
  */
+import { describeValue } from '../../base/arguments.ts';
 import { type Endpoint, sameEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import { isShardOf } from '../../model/shards/shard-functions.ts';
 import type { Ownership, ShardMap } from '../../model/shards/shard-map.ts';
-import { errorMessage } from '../../model/text/error-text.ts';
+import { topMessage } from '../../model/text/error-text.ts';
 import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
 import { RouteError } from './route-error.ts';
 
@@ -120,12 +121,12 @@ function computeShard(request: RouteInput, shardCount: number): ShardId | RouteE
   try {
     shard = request.shardOf(shardCount);
   } catch (cause) {
-    return new RouteError('bad-key', `cannot determine the shard from the request: ${errorMessage(cause)}`, {
+    return new RouteError('bad-key', `cannot determine the shard from the request: ${topMessage(cause)}`, {
       cause,
     });
   }
   if (isShardOf(shard, shardCount)) return shard;
-  return new RouteError('bad-key', `${errorMessage(shard)} is not a valid shard: there are ${shardCount} shards`);
+  return new RouteError('bad-key', `${describeValue(shard)} is not a valid shard: there are ${shardCount} shards`);
 }
 
 /**

@@ -61,6 +61,12 @@ describe('errorMessage', () => {
     assert.match(errorStack(proxy), /cannot be converted/);
   });
 
+  it('shows no password from a cause', () => {
+    const url = 'https://ann:hunter2@example.com/hook';
+    for (const cause of [url, new URL(url), { user: 'ann', password: 'hunter2' }, new Error(`cannot fetch ${url}`)])
+      assert.match(errorMessage(new Error('delivery failed', { cause })), /^delivery failed: (?!.*hunter2)/);
+  });
+
   it('keeps the cause of a huge message, and stops in an endless chain', () => {
     const text = errorMessage(new Error('😀'.repeat(5_000_000), { cause: new Error('disk full') }), 100);
     assert.match(text, /^(?:😀){44}…: disk full$/u);

@@ -78,6 +78,15 @@ describe('HTTP routing after an application error', { timeout: 60_000 }, () => {
     assert.deepEqual(forwarder.refusals(), { 'bad-key': 4 });
   });
 
+  it("tells the client only the message of a shard function's error", async (t) => {
+    const shardOf = (): never => {
+      throw new Error('invalid session', { cause: new Error('relation sessions is locked') });
+    };
+    const { forwarder } = await httpPair(t, (routing) => routing.handler(shardOf, fail));
+    const response = JSON.stringify(await forwarder.raw('GET / HTTP/1.1'));
+    assert.match(response, /invalid session(?!.*locked)/);
+  });
+
   it('serves a request whose methodOf throws', async (t) => {
     const { forwarder } = await httpPair(t, (routing) => routing.handler(OWNED, (_, response) => response.end()), {
       methodOf: fail,

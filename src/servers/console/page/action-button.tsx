@@ -81,12 +81,14 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
     call
       .finally(() => store.notePerformed())
       .then(
-        ({ succeeded, note = '' }) =>
+        ({ succeeded, note = '' }) => {
+          action.onDone?.();
           setProgress(
             succeeded === false && action.unlessSucceeded !== undefined
               ? { kind: 'failed', problem: action.unlessSucceeded }
               : { kind: 'done', note },
-          ),
+          );
+        },
         (error: Error) =>
           setProgress(
             error instanceof NoResponseError ? { kind: 'unknown' } : { kind: 'failed', problem: error.message },

@@ -1,6 +1,6 @@
 /** Shows the task sets, a page of one set's tasks, or one task. */
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import type { TaskInfo__Output as Task } from '../../../gen/funk/v1/TaskInfo.ts';
 import type { TaskSetSummary__Output as TaskSet } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TaskSetsResponse__Output as TaskSets } from '../../../gen/funk/v1/TaskSetsResponse.ts';
@@ -186,10 +186,7 @@ function ValueEditor({ label, stored, save, remove }: ValueEditorProps): JSX.Ele
   /** Its revision is the one that the user began to edit, so that the node refuses it after any other change. */
   const [draft, setDraft] = useState<TaskValue>();
   const isOutdated = draft !== undefined && draft.revision !== stored.revision;
-  const isSaved = isOutdated && isSameJson(draft.json, stored.json);
-  useEffect(() => {
-    if (isSaved) setDraft(undefined);
-  }, [isSaved]);
+  const discard = (): void => setDraft(undefined);
   const shown = draft ?? stored;
   const name = label.toLowerCase();
   return (
@@ -206,30 +203,21 @@ function ValueEditor({ label, stored, save, remove }: ValueEditorProps): JSX.Ele
         spellcheck={false}
         onInput={({ currentTarget }) => setDraft({ json: currentTarget.value, revision: shown.revision })}
       />
-      {isOutdated && !isSaved && (
+      {isOutdated && (
         <p role="alert">
           The {name} has changed since you began to edit it, so your edit cannot be saved.{' '}
           {label === 'State' && 'Pause the task to keep it from saving. '}
-          <button type="button" class="action small" onClick={() => setDraft(undefined)}>
+          <button type="button" class="action small" onClick={discard}>
             Discard my changes
           </button>
         </p>
       )}
       <p class="actions">
-        <ActionButton action={save(shown)} isDisabled={shown.json === stored.json} />
-        <ActionButton action={remove} />
+        <ActionButton action={{ ...save(shown), onDone: discard }} isDisabled={shown.json === stored.json} />
+        <ActionButton action={{ ...remove, onDone: discard }} />
       </p>
     </>
   );
-}
-
-function isSameJson(text: string, json: string): boolean {
-  try {
-    return JSON.stringify(JSON.parse(text)) === JSON.stringify(JSON.parse(json));
-  } catch {
-    // The user is still typing.
-    return false;
-  }
 }
 
 function Missing({ missing }: Pick<Tasks, 'missing'>): JSX.Element | null {

@@ -29,6 +29,8 @@ export interface Action {
   readonly typed?: string;
   /** The message to show if the response has `succeeded: false`, which means that nothing was changed. */
   readonly unlessSucceeded?: string;
+  /** Called when the node has responded without an error. */
+  readonly onDone?: () => void;
 }
 
 /** The maximum duration of a restart permit. `funkctl` requests the same duration. */

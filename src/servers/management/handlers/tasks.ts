@@ -9,7 +9,13 @@ import { RefusedError } from '../../../api/handle-errors.ts';
 import { under } from '../../../api/recipe-survey.ts';
 import { PAUSE_TIMEOUT_MS, TaskEditor } from '../../../api/task-editor.ts';
 import * as store from '../../../api/task-store.ts';
-import { countStoredTasks, type Declaration, findDeclarations, findSetsInStore } from '../../../api/task-survey.ts';
+import {
+  countStoredTasks,
+  type Declaration,
+  findDeclarations,
+  findPossibleRunners,
+  findSetsInStore,
+} from '../../../api/task-survey.ts';
 import { timersOf } from '../../../api/timers-of.ts';
 import { decodeValue, EncodingError, encodeValue } from '../../../api/value-codec.ts';
 import { InvalidArgumentError, oneOf } from '../../../base/arguments.ts';
@@ -264,7 +270,7 @@ function describeMissing({ missing: [first] }: SetReader): string {
 }
 
 function editorOf({ handle }: HandlerContext, { set }: SetReader): TaskEditor {
-  const declarations = (): Declaration[] => findDeclarations(handle.view()).get(set) ?? [];
+  const declarations = (): Declaration[] => findPossibleRunners(handle.view(), set);
   return new TaskEditor({ kv: kvOf(handle), timers: () => timersOf(handle), declarations }, set);
 }
 

@@ -123,7 +123,8 @@ export class SetReader {
   /** Returns true if every process knows that all tasks are paused, and has no run left. */
   async isIdle(): Promise<boolean> {
     const pages = await this.#read('count', {});
-    return this.missing.length === 0 && pages.every((page) => page.paused === page.tasks && page.unfinishedRuns === 0);
+    const isComplete = pages.length > 0 && this.missing.length === 0;
+    return isComplete && pages.every((page) => page.paused === page.tasks && page.unfinishedRuns === 0);
   }
 
   /** `pages` are the processes' counts. */
