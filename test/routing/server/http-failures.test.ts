@@ -83,8 +83,8 @@ describe('HTTP routing after an application error', { timeout: 60_000 }, () => {
       throw new Error('invalid session', { cause: new Error('relation sessions is locked') });
     };
     const { forwarder } = await httpPair(t, (routing) => routing.handler(shardOf, fail));
-    const response = JSON.stringify(await forwarder.raw('GET / HTTP/1.1'));
-    assert.match(response, /invalid session(?!.*locked)/);
+    const { body } = await forwarder.raw('GET / HTTP/1.1');
+    assert.match(String(body), /invalid session(?!.*locked)/);
   });
 
   it('serves a request whose methodOf throws', async (t) => {
