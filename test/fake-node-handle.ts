@@ -15,7 +15,7 @@ import {
   type DataId,
   type Term,
 } from '../src/model/ids.ts';
-import type { KvReply } from '../src/model/kv/kv.ts';
+import type { KvReply, KvRequest } from '../src/model/kv/kv.ts';
 import type { Configuration } from '../src/model/cluster/log.ts';
 import type { NodeEvent } from '../src/model/node/node-event.ts';
 import type { NodeState } from '../src/model/node/node-state.ts';
@@ -32,14 +32,16 @@ import {
   RefusedError,
   UnknownNodeError,
 } from '../src/api/handle-errors.ts';
-import { doneOrError } from '../src/api/kv/kv-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../src/api/node-handle.ts';
 import type { RequestResult, RequestInput, RequestName } from '../src/api/node-requests.ts';
 import { zeroStats } from './fake-node-stats.ts';
 import { Ownerships } from '../src/node/ownership/ownerships.ts';
+import { type KvDone, storeError } from '../src/api/kv/kv-errors.ts';
+import { responseFrom } from '../src/model/kv/store-request.ts';
+import type { SubmitOptions } from '../src/api/direct-store.ts';
 
 export interface FakeCall {
-  readonly name: RequestName | 'confirmShardMap' | 'released' | 'discovered';
+  readonly name: RequestName | 'kv' | 'confirmShardMap' | 'released' | 'discovered';
   readonly input: unknown;
 }
 
@@ -52,6 +54,7 @@ type Answers = {
 
 /** Responses that override the fake's defaults. */
 export type FakeAnswers = Partial<Answers> & {
+  kv?: (input: { readonly request: KvRequest } & SubmitOptions, options?: CallOptions) => KvDone | Promise<KvDone>;
   confirmShardMap?: (node: NodeId, version: number) => { success: boolean; currentIndex: number };
 };
 
@@ -144,7 +147,7 @@ export class FakeNodeHandle extends NodeHandle {
     return this.ownerships.isReleaseHookRunning(shard);
   }
 
-  readonly store: NodeHandle['store'] = { submit: () => undefined, watch: () => ({ close: () => undefined }) };
+  readonly store: NodeHandle['store'] = { submit: () => () => undefined, watch: () => ({ close: () => undefined }) };
 
   readonly loads: ShardLoad[] = [];
 
@@ -164,6 +167,21 @@ export class FakeNodeHandle extends NodeHandle {
     this.calls.push({ name, input });
     const answer = (this.answers[name] ?? this.#ownAnswers[name]) as Answers[Name];
     return await answer(input, options);
+  }
+
+  /** Serves requests from a private store, as a single-node cluster would. */
+  override async sendKv(request: KvRequest, options?: CallOptions & SubmitOptions): Promise<KvDone> {
+    const input = { request, leaderWaitMs: options?.leaderWaitMs, delivery: options?.delivery };
+    this.calls.push({ name: 'kv', input });
+    if (this.answers.kv !== undefined) return await this.answers.kv(input, options);
+    this.#lastIndex += 1;
+    const replies =
+      request.kind === 'read'
+        ? [this.#kv.range(request.query)]
+        : this.#kv.apply(this.#lastIndex as LogIndex, 1 as Term, { timeMs: this.monotonicMs, items: [request] });
+    const response = responseFrom(replies[0] as KvReply);
+    if (response.kind !== 'done') throw storeError(response);
+    return response as KvDone;
   }
 
   readonly #ownAnswers: Answers = {
@@ -217,17 +235,6 @@ export class FakeNodeHandle extends NodeHandle {
     resume: ({ holder }) => {
       this.#requireLeader();
       this.change({ pauses: (this.#view.pauses ?? []).filter((pause) => pause.holder !== holder) });
-    },
-    /** Serves requests from a private store, as a single-node cluster would. */
-    kv: ({ request }) => {
-      this.#lastIndex += 1;
-      const replies =
-        request.kind === 'read'
-          ? [this.#kv.range(request.query)]
-          : this.#kv.apply(this.#lastIndex as LogIndex, 1 as Term, { timeMs: this.monotonicMs, items: [request] });
-      const done = doneOrError({ kind: 'reply', reply: replies[0] as KvReply });
-      if (done instanceof Error) throw done;
-      return done;
     },
     planShards: () => {
       throw new NotLeaderError(this.#view.leader);

@@ -2,7 +2,15 @@
  * The interface that servers, tools and the application use to access a running node. It passes only values and
  * promises, so the node can run in another thread.
  */
-import { booleanValue, type Check, optional } from '../base/arguments.ts';
+import {
+  type ArgumentChecks,
+  booleanValue,
+  type Check,
+  checkCall,
+  milliseconds,
+  optional,
+  signal as abortSignal,
+} from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
@@ -23,14 +31,18 @@ import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model
 import type { ShardSettings } from '../model/shards/shard-settings.ts';
 import type { NodeStats } from '../model/node/node-stats.ts';
 import { catchUp } from './catch-up.ts';
-import type { DirectStore } from './direct-store.ts';
-import type { KvDone } from './kv/kv-errors.ts';
+import type { DirectStore, SubmitOptions } from './direct-store.ts';
+import { type KvDone, storeError } from './kv/kv-errors.ts';
 import type { PermitRequest, RequestResult, RequestInput, RequestName } from './node-requests.ts';
+import { abortable } from './abortable.ts';
+import { kvRequest } from './kv/kv-arguments.ts';
+import type { StoreResponse } from '../model/kv/store-request.ts';
 
-/** `ask` checks the values of `signal`, `replay` and `leaderWaitMs`. */
+/** `ask` and `sendKv` check the values of the options that are only listed here. */
 const CALL_OPTIONS: Check = optional(optionFields({}, ['signal']));
 const JOIN_OPTIONS: Check = optional(optionFields({}, ['signal', 'replay']));
-const KV_OPTIONS: Check = optional(optionFields({}, ['signal', 'leaderWaitMs']));
+const KV_OPTIONS: Check = optional(optionFields({ signal: optional(abortSignal) }, ['leaderWaitMs']));
+const KV_INPUT: ArgumentChecks = { request: kvRequest, leaderWaitMs: optional(milliseconds) };
 const BACKUP_OPTIONS: Check = optional(optionFields({ stale: optional(booleanValue) }, ['signal']));
 
 export interface CallOptions {
@@ -119,7 +131,7 @@ export abstract class NodeHandle {
    */
   abstract isReleaseHookRunning(shard: ShardId): boolean;
   /**
-   * The store, as the recipes and tasks use it.
+   * The store, as `node.kv`, the recipes and tasks use it.
    * @internal
    */
   abstract readonly store: DirectStore;
@@ -143,7 +155,7 @@ export abstract class NodeHandle {
   abstract discovered(found: Discovered): void;
 
   /**
-   * Sends a request to the node. All requests go through this method, and the methods below are wrappers around it.
+   * Sends a request to the node. The methods below are wrappers around it, except for `kv`, which uses `store`.
    * Rejects with the errors documented for those methods, with InvalidArgumentError or StoppedError, or with the abort
    * reason if the signal is aborted.
    * @internal
@@ -249,8 +261,25 @@ export abstract class NodeHandle {
    * The request and response bytes are shared with the store rather than copied. Do not modify the request's bytes
    * before the promise settles, and never modify the response's bytes.
    */
-  kv(request: KvRequest, options?: CallOptions & KvWaitOptions): Promise<KvDone> {
-    return askChecked(this, 'kv', { request, leaderWaitMs: options?.leaderWaitMs }, options, KV_OPTIONS);
+  async kv(request: KvRequest, options?: CallOptions & KvWaitOptions): Promise<KvDone> {
+    KV_OPTIONS(options, 'options');
+    return await this.sendKv(request, options);
+  }
+
+  /**
+   * Like `kv`, but it allows other options, because a server passes its whole call.
+   * @internal
+   */
+  sendKv(request: KvRequest, { leaderWaitMs, delivery, signal }: CallOptions & SubmitOptions = {}): Promise<KvDone> {
+    return abortable(signal, (resolve, reject) => {
+      checkCall(KV_INPUT, request, leaderWaitMs);
+      const onResponse = (response: StoreResponse): void => {
+        if (response.kind !== 'done') reject(storeError(response));
+        else if (signal?.aborted === true) response.lists?.release();
+        else resolve(response as KvDone);
+      };
+      return this.store.submit(request, onResponse, { leaderWaitMs, delivery });
+    });
   }
 
   /**

@@ -21,14 +21,10 @@ import type { Backup } from '../model/cluster/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { GossipOutcome, GossipRequest } from '../model/gossip/gossip-request.ts';
 import { isNodeId, type NodeId } from '../model/ids.ts';
-import type { ListDelivery } from '../model/kv/item-list.ts';
-import type { KvRequest } from '../model/kv/kv.ts';
 import { isRuleTarget } from '../model/shards/node-selector.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shards/shard-plan.ts';
 import type { ShardSettings } from '../model/shards/shard-settings.ts';
 import type { TimingChange } from '../model/cluster/timing.ts';
-import { kvRequest } from './kv/kv-arguments.ts';
-import type { KvDone } from './kv/kv-errors.ts';
 import { checkTagChange, count, endpoint, number, timingChange } from './shared-checks.ts';
 
 export interface PermitRequest {
@@ -50,12 +46,6 @@ export interface NodeRequests {
   join(input: { readonly addresses: readonly Endpoint[]; readonly replay: boolean }): number;
   setTags(input: { readonly tags: ReadonlyMap<string, string | undefined> }): void;
   gossip(input: { readonly request: GossipRequest }): GossipOutcome;
-  /** `delivery` is set only by the node's own servers. */
-  kv(input: {
-    readonly request: KvRequest;
-    readonly leaderWaitMs: number | undefined;
-    readonly delivery?: ListDelivery | undefined;
-  }): KvDone;
   addNode(input: { readonly node: NodeId }): void;
   /** `by` is the user who requested the removal, which is reported to the removed node. */
   removeNode(input: { readonly node: NodeId; readonly by?: string | undefined }): void;
@@ -146,11 +136,6 @@ const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
   join: { addresses: listOf(endpoint), replay: booleanValue },
   setTags: { tags: tagChange },
   gossip: { request: gossipRequest },
-  kv: {
-    request: kvRequest,
-    leaderWaitMs: optional(milliseconds),
-    delivery: optional(oneOf('streamed', 'transferred')),
-  },
   addNode: { node: nodeId },
   removeNode: { node: nodeId, by: optional(text) },
   stepDown: { to: optional(nodeId) },

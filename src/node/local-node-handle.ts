@@ -10,11 +10,9 @@ import type { ClusterOutcome, ClusterRequest } from '../core/cluster/messages.ts
 import type { Endpoint } from '../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../model/ids.ts';
 import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
-import type { KvResponse } from '../model/kv/kv.ts';
 import type { DirectStore } from '../api/direct-store.ts';
 import { withoutContext } from '../io/no-context.ts';
 import type { StoreResponse } from '../model/kv/store-request.ts';
-import { STREAMING_READER, withOwnLists } from './chunked-responses.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { NodeStats, PeerStats, StorageStats } from '../model/node/node-stats.ts';
 import type { NodeView } from '../model/node/node-view.ts';
@@ -35,7 +33,6 @@ import {
   TagsTooLargeError,
   UnknownNodeError,
 } from '../api/handle-errors.ts';
-import { doneOrError, type KvDone } from '../api/kv/kv-errors.ts';
 import {
   type BackupOptions,
   type CallOptions,
@@ -51,10 +48,7 @@ import { WorkloadTally } from './workload-tally.ts';
 import type { SystemClock } from '../io/system-clock.ts';
 import { contained, type ReportFailure } from '../model/node/contained-failures.ts';
 
-/**
- * A request name together with its input. The core accepts all requests in this form, except those for the key-value
- * store.
- */
+/** A request name together with its input, which is the form that the core accepts. */
 type RequestMessage = { [Name in RequestName]: { readonly kind: Name } & RequestInput<Name> }[RequestName];
 
 /** The servers read the view for every call. Between turns it is reused for this long, or until the lease expires. */
@@ -240,10 +234,13 @@ export class LocalNodeHandle extends NodeHandle {
 
   /** The turn that a call causes serves all callers, so it must not inherit this one's async context. */
   readonly store: DirectStore = {
-    submit: (request, onResponse) => {
-      const respond = (response: StoreResponse): void =>
-        onResponse(withOwnLists(response), this.#loop.cluster.clusterId);
-      withoutContext(() => this.#loop.callStore(request, respond, STREAMING_READER));
+    submit: (request, onResponse, { leaderWaitMs, delivery } = {}) => {
+      const reader = { isOver: false, delivery };
+      const respond = (response: StoreResponse): void => onResponse(response, this.#loop.cluster.clusterId);
+      withoutContext(() => this.#loop.callStore(request, respond, reader, leaderWaitMs));
+      return () => {
+        reader.isOver = true;
+      };
     },
     watch: (request, listener) => {
       const { close } = withoutContext(() => this.#loop.watches.watch(request, listener));
@@ -266,7 +263,6 @@ export class LocalNodeHandle extends NodeHandle {
 
   #dispatch(message: RequestMessage, options: CallOptions | undefined): Promise<unknown> {
     const membership = this.#membership;
-    if (message.kind === 'kv') return this.#callKv(message, options);
     if (membership !== undefined && (message.kind === 'addNode' || message.kind === 'removeNode'))
       return abortable(options?.signal, (resolve, reject) => {
         const change =
@@ -305,22 +301,6 @@ export class LocalNodeHandle extends NodeHandle {
 
   discovered(found: Discovered): void {
     this.#loop.post({ kind: 'discovered', ...found });
-  }
-
-  #callKv({ request, leaderWaitMs, delivery }: RequestInput<'kv'>, options: CallOptions | undefined): Promise<KvDone> {
-    return abortable(options?.signal, (resolve, reject) => {
-      const responded = (response: KvResponse): void => {
-        const outcome = doneOrError(response);
-        if (outcome instanceof Error) reject(outcome);
-        else resolve(outcome);
-      };
-      const reader = { isOver: false, delivery };
-      const requestId = this.#loop.callKv(request, responded, leaderWaitMs, reader);
-      return () => {
-        reader.isOver = true;
-        this.#loop.abandon(requestId);
-      };
-    });
   }
 
   #request(request: ClusterRequest, options: CallOptions | undefined): Promise<unknown> {

@@ -1,4 +1,4 @@
-/** Gives the etcd API server access to the node in this thread. */
+/** Gives the etcd API server and the application's thread access to the node in this thread. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeHandle } from '../api/node-handle.ts';
@@ -124,12 +124,17 @@ export class LocalStoreAccess implements StoreAccess {
     return this.#loop.onAuthChange(listener);
   }
 
-  submit(request: StoreRequest, responded: (response: StoreResponse) => void, reader?: Reader): void {
+  submit(
+    request: StoreRequest,
+    responded: (response: StoreResponse) => void,
+    reader?: Reader,
+    leaderWaitMs?: number,
+  ): void {
     if (request.kind === 'changeAuth' && !this.mayChangeUsers) {
       const reason =
         'in a secured cluster, users, roles and tokens can only be changed on a voter, and this node is not a voter';
       queueMicrotask(() => responded({ kind: 'refused', code: 'INVALID', reason }));
-    } else this.#loop.callStore(request, responded, reader);
+    } else this.#loop.callStore(request, responded, reader, leaderWaitMs);
   }
 
   watch(request: WatchRequest, listener: (outcome: WatchOutcome) => void): StoreWatch {

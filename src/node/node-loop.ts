@@ -10,13 +10,11 @@ import type {
   ClusterInput,
   ClusterOutcome,
   ClusterRequest,
-  KvCall,
   StoreCall,
 } from '../core/cluster/messages.ts';
 import type { AuthView } from '../model/security/auth.ts';
 import type { RequestId } from '../model/ids.ts';
 import type { Reader } from '../model/kv/item-list.ts';
-import type { KvResponse, KvRequest } from '../model/kv/kv.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { LoopStats } from '../model/node/node-stats.ts';
 import type { StoreResponse, StoreRequest } from '../model/kv/store-request.ts';
@@ -46,7 +44,7 @@ const LATE_MS = 25;
  */
 export type IoEffect = Exclude<
   ClusterEffect,
-  { kind: 'reply' | 'kvResponses' | 'storeResponses' | 'kvWatched' | 'notify' | 'failure' }
+  { kind: 'reply' | 'storeResponses' | 'kvWatched' | 'notify' | 'failure' }
 >;
 
 /**
@@ -80,14 +78,11 @@ export class NodeLoop {
   #inbox: ClusterInput[] = [];
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
-  readonly #kvWaiting: InFlightMap<RequestId, (response: KvResponse) => void> = new InFlightMap();
   readonly watches: StoreWatches;
   /** The reason why this node is not allowed to read or write keys, or undefined if it is allowed. */
   keysRefusal: string | undefined;
-  /** The key-value requests that the next turn processes as one batch, or undefined if there are none yet. */
-  #kvRequests: KvCall[] | undefined;
   readonly #storeWaiting: InFlightMap<RequestId, (response: StoreResponse) => void> = new InFlightMap();
-  /** The etcd client requests that the next turn processes as one batch, or undefined if there are none yet. */
+  /** The requests to the store that the next turn processes as one batch, or undefined if there are none yet. */
   #storeRequests: StoreCall[] | undefined;
   readonly #turnListeners: Set<() => void> = new Set();
   readonly #authListeners: Set<() => void> = new Set();
@@ -166,43 +161,18 @@ export class NodeLoop {
     return requestId;
   }
 
-  /** Submits a key-value request. `respond` is called exactly once. */
-  callKv(
-    request: KvRequest,
-    respond: (response: KvResponse) => void,
-    leaderWaitMs?: number,
+  /** Submits a request to the store. `respond` is called exactly once, and never synchronously. */
+  callStore(
+    request: StoreRequest,
+    respond: (response: StoreResponse) => void,
     reader?: Reader,
-  ): RequestId {
-    this.#lastRequestId += 1;
-    const requestId = this.#lastRequestId as RequestId;
-    if (this.#isStopped) {
-      respond({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON });
-      return requestId;
-    }
-    if (this.keysRefusal !== undefined) {
-      respond({ kind: 'refused', code: 'NOT_A_MEMBER', reason: this.keysRefusal });
-      return requestId;
-    }
-    this.#kvWaiting.set(requestId, respond);
-    if (this.#kvRequests === undefined) {
-      this.#kvRequests = [];
-      this.post({ kind: 'kvRequests', requests: this.#kvRequests });
-    }
-    this.#kvRequests.push({ requestId, request, leaderWaitMs, reader });
-    return requestId;
-  }
-
-  /** Submits an etcd client's request. `respond` is called exactly once, and never synchronously. */
-  callStore(request: StoreRequest, respond: (response: StoreResponse) => void, reader?: Reader): void {
-    if (this.#isStopped) {
-      void Promise.resolve().then(() => respond({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));
-      return;
-    }
+    leaderWaitMs?: number,
+  ): void {
+    if (this.#isStopped)
+      return void Promise.resolve().then(() => respond({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));
     const { keysRefusal: reason } = this;
-    if (reason !== undefined && request.kind !== 'readAuth') {
-      void Promise.resolve().then(() => respond({ kind: 'refused', code: 'NOT_A_MEMBER', reason }));
-      return;
-    }
+    if (reason !== undefined && request.kind !== 'readAuth')
+      return void Promise.resolve().then(() => respond({ kind: 'refused', code: 'NOT_A_MEMBER', reason }));
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     this.#storeWaiting.set(requestId, respond);
@@ -210,10 +180,10 @@ export class NodeLoop {
       this.#storeRequests = [];
       this.post({ kind: 'storeRequests', requests: this.#storeRequests });
     }
-    this.#storeRequests.push({ requestId, request, reader });
+    this.#storeRequests.push({ requestId, request, reader, leaderWaitMs });
   }
 
-  /** Calls `listener` after each turn that responded to etcd clients or delivered events to watches. */
+  /** Calls `listener` after each turn that responded to requests to the store or delivered events to watches. */
   onTurn(listener: () => void): () => void {
     this.#turnListeners.add(listener);
     return () => this.#turnListeners.delete(listener);
@@ -228,7 +198,6 @@ export class NodeLoop {
   /** Discards the response to a request that the caller has aborted. The request may still take effect. */
   abandon(requestId: RequestId): void {
     this.#waiting.delete(requestId);
-    this.#kvWaiting.delete(requestId);
   }
 
   /** Posts an input, and resolves after the turn that processed it. Resolves immediately if the node has stopped. */
@@ -259,11 +228,8 @@ export class NodeLoop {
     this.#inbox.length = 0;
     for (const response of this.#waiting.values()) this.#deliver(response, STOPPED);
     this.#waiting.clear();
-    // These requests may already be in the log.
-    for (const response of this.#kvWaiting.values())
-      this.#deliver(response, { kind: 'unknown', reason: STOPPED_REASON });
-    this.#kvWaiting.clear();
     this.watches.end(STOPPED_REASON);
+    // These requests may already be in the log.
     for (const response of this.#storeWaiting.values())
       this.#deliver(response, { kind: 'unknown', reason: STOPPED_REASON });
     this.#storeWaiting.clear();
@@ -320,7 +286,6 @@ export class NodeLoop {
     const inputs = this.#inbox;
     this.#inbox = [];
     if (jump > 0) inputs.unshift({ kind: 'clockJumped', byMs: jump });
-    this.#kvRequests = undefined;
     this.watches.onTurnStart();
     this.#storeRequests = undefined;
     // Read the clock after taking the inputs, so that a heartbeat is never timestamped earlier than it was sent
@@ -355,9 +320,6 @@ export class NodeLoop {
       case 'reply':
         this.#respond(effect.requestId, effect.outcome);
         return;
-      case 'kvResponses':
-        for (const { requestId, response } of effect.responses) this.#respondToKv(requestId, response);
-        return;
       case 'kvWatched':
         this.watches.deliver(effect.outputs);
         this.#hasClientOutput = true;
@@ -384,14 +346,6 @@ export class NodeLoop {
     const response = this.#waiting.get(requestId);
     this.#waiting.delete(requestId);
     this.#deliver(response, outcome);
-  }
-
-  #respondToKv(requestId: RequestId, response: KvResponse): void {
-    const settle = this.#kvWaiting.get(requestId);
-    this.#kvWaiting.delete(requestId);
-    if (settle === undefined && response.kind === 'reply' && response.reply.kind === 'done')
-      response.reply.lists?.release();
-    this.#deliver(settle, response);
   }
 
   #respondToStore(requestId: RequestId, response: StoreResponse): void {

@@ -46,8 +46,8 @@ function addSpare(simulation: Simulation, cutFrom: readonly Machine[] = []): Mac
 
 function write(machine: Machine, onDone?: () => void): void {
   const mutation = { kind: 'put', key: utf8('key'), value: utf8('value'), prevKv: false } as const;
-  machine.process?.callKv({ kind: 'mutate', mutation, session: undefined }, (answer) => {
-    if (answer.kind === 'reply' && answer.reply.kind === 'done') onDone?.();
+  machine.process?.callStore({ kind: 'mutate', mutation, session: undefined }, (answer) => {
+    if (answer.kind === 'done') onDone?.();
   });
 }
 

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
-import type { KvRequest, KvResponse } from '../../src/model/kv/kv.ts';
+import type { KvRequest } from '../../src/model/kv/kv.ts';
 import { toLogLine } from '../../src/node/log/narrator.ts';
 import { budget, TEST_SEED } from '../budget.ts';
 import { machineStatusLines, missing } from './checkers/health.ts';
@@ -15,6 +15,7 @@ import { form, leaderOf } from './stories/scenarios.ts';
 import { type Machine, Simulation } from './world/simulation.ts';
 import { mustBecome } from './runs/swarm.ts';
 import { Trace } from './world/trace.ts';
+import type { StoreResponse } from '../../src/model/kv/store-request.ts';
 
 /** A run plays every nth of the 7,200 days, and n consecutive seeds play them all. A prime varies every part. */
 const STRIDE = budget({ quick: 499, full: 149, long: 11 });
@@ -50,18 +51,17 @@ function allDays(newMachines: number): Day[] {
   return evenings.flatMap((stops) => mornings.map((starts) => ({ stops, starts })));
 }
 
-function call(simulation: Simulation, machine: Machine, request: KvRequest): KvResponse {
-  const responses: KvResponse[] = [];
-  machine.process?.callKv(request, (response) => responses.push(response));
+function call(simulation: Simulation, machine: Machine, request: KvRequest): StoreResponse {
+  const responses: StoreResponse[] = [];
+  machine.process?.callStore(request, (response) => responses.push(response));
   mustBecome(simulation, 'a response', () => (responses.length > 0 ? undefined : 'none'), 15_000);
-  return responses[0] as KvResponse;
+  return responses[0] as StoreResponse;
 }
 
 function hasKey(simulation: Simulation, machine: Machine): boolean {
   const query = { key: KEY, rangeEnd: new Uint8Array(0), limit: 0, keysOnly: false, countOnly: false };
   const response = call(simulation, machine, { kind: 'read', query, consistency: 'linearizable' });
-  const reply = response.kind === 'reply' ? response.reply : undefined;
-  return reply?.kind === 'done' && reply.result.kind === 'range' && reply.result.count === 1;
+  return response.kind === 'done' && response.result.kind === 'range' && response.result.count === 1;
 }
 
 function play(simulation: Simulation, { stops, starts }: Day): void {
@@ -70,7 +70,7 @@ function play(simulation: Simulation, { stops, starts }: Day): void {
   const leader = leaderOf(simulation);
   const old = [leader, ...simulation.machines.filter((machine) => machine !== leader)];
   const mutation = { kind: 'put', key: KEY, value: KEY, prevKv: false } as const;
-  assert.equal(call(simulation, leader, { kind: 'mutate', mutation, session: undefined }).kind, 'reply');
+  assert.equal(call(simulation, leader, { kind: 'mutate', mutation, session: undefined }).kind, 'done');
   simulation.watchers.push((_, event) => {
     const text = event.kind === 'waiting' ? event.text : event.kind === 'clusterConflict' ? event.advice : '';
     assert.doesNotMatch(text ?? '', /recover rejoin/);

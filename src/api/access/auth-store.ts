@@ -6,6 +6,7 @@ import type { AuthChange, AuthView } from '../../model/security/auth.ts';
 import type { StoreRequest, StoreResult } from '../../model/kv/store-request.ts';
 import { storeError } from '../kv/kv-errors.ts';
 import type { StoreAccess } from '../store-access.ts';
+import { RefusedError } from '../handle-errors.ts';
 
 /**
  * Applies a change. Rejects with the errors in `kv-errors.ts`, or with a RefusedError whose message comes from
@@ -26,6 +27,7 @@ function callStore(store: StoreAccess, request: StoreRequest): Promise<StoreResu
   return new Promise((resolve, reject) => {
     store.submit(request, (response) => {
       if (response.kind === 'done') resolve(response.result);
+      else if (response.kind === 'refused' && response.code === 'INVALID') reject(new RefusedError(response.reason));
       else reject(storeError(response));
     });
   });

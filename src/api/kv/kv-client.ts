@@ -68,7 +68,7 @@ export type KvSend = (request: KvRequest, options: KvTryOptions) => Promise<KvDo
 export function sendThroughHandle(handle: () => NodeHandle): KvSend {
   return async (request, { timeoutMs, leaderWaitMs, signal }) => {
     const node = handle();
-    const response = node.ask('kv', { request, leaderWaitMs }, signal && { signal });
+    const response = node.sendKv(request, { leaderWaitMs, ...(signal && { signal }) });
     const createTimeoutError = (): Error => new OutcomeUnknownError('the node did not respond in time');
     return await withTimeLimit(response, timeoutMs, createTimeoutError, undefined, timersOf(node));
   };

@@ -2,7 +2,7 @@
 import { TooLargeError } from '../../base/arguments.ts';
 import { unreachable } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
-import type { KvResponse, KvRefusal, KvReply, KvStateRefusal } from '../../model/kv/kv.ts';
+import type { KvReply } from '../../model/kv/kv.ts';
 import type { StoreResponse } from '../../model/kv/store-request.ts';
 import { OutcomeUnknownError, RefusedError, StoppedError, StorageShortError } from '../handle-errors.ts';
 
@@ -53,33 +53,17 @@ export class ReplyGoneError extends FunkError {
 
 export type KvDone = Extract<KvReply, { kind: 'done' }>;
 
-/** Returns the result of a request, or its error. */
-export function doneOrError(response: KvResponse): KvDone | Error {
-  switch (response.kind) {
-    case 'reply':
-      return response.reply.kind === 'done' ? response.reply : stateError(response.reply.code, response.reply.reason);
-    case 'refused':
-      return refusalError(response.code, response.reason);
-    case 'unknown':
-      return new OutcomeUnknownError(response.reason);
-    default:
-      return unreachable(response);
-  }
-}
-
-/** Returns the error for a {@link StoreAccess} request that did not succeed. */
+/** Returns the error for a request that did not succeed. */
 export function storeError(response: Exclude<StoreResponse, { kind: 'done' }>): Error {
-  if (response.kind === 'unknown') return new OutcomeUnknownError(response.reason);
-  const { code, reason } = response;
-  if (code === 'INVALID') return new RefusedError(reason);
-  return code === 'NO_SPACE' ? new StoreFullError(reason) : refusalError(code, reason);
-}
-
-function refusalError(code: KvRefusal, reason: string): Error {
+  const { reason } = response;
+  if (response.kind === 'unknown')
+    return response.isCommitted === true ? new ReplyGoneError(reason) : new OutcomeUnknownError(reason);
+  const { code } = response;
   switch (code) {
     case 'NO_LEADER':
       return new NoLeaderError(reason);
     case 'BUSY':
+    case 'SESSIONS_FULL':
       return new BusyError(reason);
     case 'TOO_LARGE':
       return new TooLargeError(reason);
@@ -89,22 +73,11 @@ function refusalError(code: KvRefusal, reason: string): Error {
       return new RefusedError(reason);
     case 'STOPPED':
       return new StoppedError(reason);
-    default:
-      return unreachable(code);
-  }
-}
-
-function stateError(code: KvStateRefusal, reason: string): Error {
-  switch (code) {
     case 'SESSION_EXPIRED':
       return new SessionExpiredError(reason);
     case 'SESSION_STALE':
     case 'SESSION_WINDOW':
       return new SessionMisusedError(reason);
-    case 'SESSIONS_FULL':
-      return new BusyError(reason);
-    case 'REPLY_GONE':
-      return new ReplyGoneError(reason);
     case 'INVALID':
       return new InvalidKvRequestError(reason);
     case 'NO_SPACE':

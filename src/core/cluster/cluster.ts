@@ -478,14 +478,11 @@ export class Cluster {
       case 'etcd':
         replica.onEtcd(input.response, now, effects);
         return;
-      case 'kvRequests':
-        kv.onRequests(input.requests, now, effects);
-        return;
       case 'kvWatches':
         ownMember.watches.onChanges(input.changes, now);
         return;
       case 'storeRequests':
-        kv.onStoreRequests(input.requests, now, effects);
+        kv.onRequests(input.requests, now, effects);
         return;
       default:
         unreachable(input);
@@ -661,7 +658,7 @@ export class Cluster {
 
 /** Returns true for the inputs that reads and writes of the store consist of. The router decides for each frame. */
 function mayBeStoreTraffic({ kind }: ClusterInput): boolean {
-  return kind === 'peerFrame' || kind === 'persisted' || kind === 'storeRequests' || kind === 'kvRequests';
+  return kind === 'peerFrame' || kind === 'persisted' || kind === 'storeRequests';
 }
 
 /**

@@ -17,7 +17,6 @@ import type { NodeProof } from '../../model/security/identity.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, RequestId, ShardId, DataId, StreamId } from '../../model/ids.ts';
 import type { BacklogChange } from '../../model/cluster/link-backlog.ts';
 import type { Reader } from '../../model/kv/item-list.ts';
-import type { KvResponse, KvRequest } from '../../model/kv/kv.ts';
 import type { PersistBatch, SnapshotMeta } from '../../model/cluster/log.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { ShardState } from '../../model/shards/shard-map.ts';
@@ -102,11 +101,9 @@ export type ClusterInput =
   | { readonly kind: 'request'; readonly requestId: RequestId; readonly request: ClusterRequest }
   /** A response from the standalone etcd that stores the log, if there is one. */
   | { readonly kind: 'etcd'; readonly response: EtcdInput }
-  /** The key-value requests received in one turn. Each gets exactly one response in `kvResponses`. */
-  | { readonly kind: 'kvRequests'; readonly requests: readonly KvCall[] }
   /** The changes that callers have made to their watches in one turn. */
   | { readonly kind: 'kvWatches'; readonly changes: readonly WatchChange[] }
-  /** The requests from etcd clients in one turn. Each gets exactly one response in `storeResponses`. */
+  /** The requests to the store in one turn. Each gets exactly one response in `storeResponses`. */
   | { readonly kind: 'storeRequests'; readonly requests: readonly StoreCall[] };
 
 export type WatchChange =
@@ -114,9 +111,9 @@ export type WatchChange =
   /** No events are collected for a watch while it is paused. */
   | { readonly kind: 'pause' | 'resume' | 'close'; readonly watch: WatchId };
 
-export interface KvCall {
+export interface StoreCall {
   readonly requestId: RequestId;
-  readonly request: KvRequest;
+  readonly request: StoreRequest;
   /**
    * How long the request may wait for a leader. The default and the maximum are the configured request timeout,
    * normally 4 s.
@@ -125,20 +122,9 @@ export interface KvCall {
   readonly reader?: Reader | undefined;
 }
 
-export interface StoreCall {
-  readonly requestId: RequestId;
-  readonly request: StoreRequest;
-  readonly reader?: Reader | undefined;
-}
-
 export interface StoreOutcome {
   readonly requestId: RequestId;
   readonly response: StoreResponse;
-}
-
-export interface KvOutcome {
-  readonly requestId: RequestId;
-  readonly response: KvResponse;
 }
 
 /** The results of effects that write to disk, and reports about free disk space. */
@@ -290,7 +276,6 @@ export type ClusterEffect =
   /** Sends a request to the standalone etcd that stores the log, if there is one. */
   | { readonly kind: 'etcd'; readonly request: EtcdEffect }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: ClusterOutcome }
-  | { readonly kind: 'kvResponses'; readonly responses: readonly KvOutcome[] }
   /** Delivers output to watches, in order. */
   | { readonly kind: 'kvWatched'; readonly outputs: readonly WatchOutput[] }
   | { readonly kind: 'storeResponses'; readonly responses: readonly StoreOutcome[] }

@@ -221,6 +221,7 @@ export function mapSessions(mark: SessionMark, translate: (session: number) => n
  */
 export type KvConsistency = 'linearizable' | 'stale';
 
+/** The requests of `node.kv` and `funk.v1.Kv`, which are a subset of `StoreRequest`. */
 export type KvRequest =
   | { readonly kind: 'mutate'; readonly mutation: KvMutation; readonly session: SessionMark | undefined }
   | { readonly kind: 'read'; readonly query: RangeQuery; readonly consistency: KvConsistency }
@@ -261,15 +262,7 @@ export type KvStateRefusal =
   | 'INVALID'
   | 'NO_SPACE';
 
-/**
- * The result of a request. `refused` means that nothing was changed. `unknown` means that the request may have taken
- * effect, or may still do so.
- */
-export type KvResponse =
-  | { readonly kind: 'reply'; readonly reply: KvReply }
-  | { readonly kind: 'refused'; readonly code: KvRefusal; readonly reason: string }
-  | { readonly kind: 'unknown'; readonly reason: string };
-
+/** The reasons for which a node rejects a request before it reaches the log. */
 export type KvRefusal = 'NO_LEADER' | 'BUSY' | 'TOO_LARGE' | 'STORAGE_FULL' | 'NOT_A_MEMBER' | 'STOPPED';
 
 export interface KvStats {

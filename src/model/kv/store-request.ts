@@ -1,13 +1,23 @@
-/**
- * The requests that etcd clients send to the key-value store, and the responses. `kv.ts` defines the operations and
- * results.
- */
+/** The requests to the key-value store, and the responses. `kv.ts` defines the operations and results. */
 import type { AlarmChange } from './alarm.ts';
 import type { AuthChange, AuthView } from '../security/auth.ts';
 import type { PinnedLists } from './item-list.ts';
-import type { KeyRange, KvConsistency, KvEvent, KvRefusal, KvResult, LeaseId, Revision, StoreOperation } from './kv.ts';
+import type {
+  KeyRange,
+  KvConsistency,
+  KvEvent,
+  KvRefusal,
+  KvReply,
+  KvRequest,
+  KvResult,
+  KvStateRefusal,
+  LeaseId,
+  Revision,
+  StoreOperation,
+} from './kv.ts';
 
 export type StoreRequest =
+  | KvRequest
   /**
    * A store operation. Read-only operations are served without a log entry. Only read-only operations can be `stale`,
    * in which case this node's own state is returned. With `mayRegress`, which is meant for diagnostics, that state may
@@ -67,7 +77,19 @@ export type StoreResponse =
    */
   | { readonly kind: 'unknown'; readonly reason: string; readonly isCommitted?: true };
 
-export type StoreRefusal = KvRefusal | 'INVALID' | 'NO_SPACE';
+export type StoreRefusal = KvRefusal | Exclude<KvStateRefusal, 'REPLY_GONE'>;
+
+/** Converts the state machine's reply, whose form is fixed because sessions cache it in the replicated state. */
+export function responseFrom(reply: KvReply): StoreResponse {
+  if (reply.kind === 'refused' && reply.code === 'REPLY_GONE')
+    return { kind: 'unknown', reason: reply.reason, isCommitted: true };
+  return reply as StoreResponse;
+}
+
+export function isKvResult(result: StoreResult): result is KvResult {
+  const { kind } = result;
+  return kind === 'put' || kind === 'txn' || kind === 'range' || kind === 'delete' || kind === 'session';
+}
 
 export interface WatchRequest extends KeyRange {
   /** The first revision to report, which may be in the future. 0 means the next revision. */

@@ -5,16 +5,22 @@
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import type { ClusterId } from '../../model/ids.ts';
-import type { KeyValue, KvEvent, KvReply, KvResult, Revision } from '../../model/kv/kv.ts';
+import type { KeyValue, KvEvent } from '../../model/kv/kv.ts';
 import type { StoreRequest, StoreResponse, WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
-import { leasesFlag, readKvs, readReply, writeKvs, writeReply } from '../../wire/kv/reply.ts';
+import { leasesFlag, readKvs, readResponse, writeKvs, writeResponse } from '../../wire/kv/reply.ts';
 import { readStoreOperation, writeStoreOperation } from '../../wire/kv/store-operation.ts';
 import { withCompactBytes } from './compact-bytes.ts';
+import type { SubmitOptions } from '../../api/direct-store.ts';
+import type { ListDelivery } from '../../model/kv/item-list.ts';
+import { readWriteIds, writeWriteIds } from '../../wire/kv/request.ts';
+import { readMutation, readQuery, writeMutation, writeQuery } from '../../wire/kv/operation.ts';
+import { readSessionMark } from '../../wire/kv/batch.ts';
 
 export type ToStore =
-  | StoreRequest
+  | ({ readonly kind: 'request'; readonly request: StoreRequest } & SubmitOptions)
   | ({ readonly kind: 'watch' } & WatchRequest)
-  | { readonly kind: 'unwatch' }
+  /** Closes a watch, or stops a large read. */
+  | { readonly kind: 'cancel' }
   /** The application has handled events of this weight, and has run its timers since. */
   | { readonly kind: 'handled'; readonly weight: number };
 
@@ -43,10 +49,15 @@ export function weightOf({ kv, prev }: KvEvent): number {
 }
 
 const CLONED = 0;
-const OPERATION = 1;
-const RESULT = 2;
+const REQUEST = 1;
+const RESPONSE = 2;
 const EVENTS = 3;
-const KV_RESULTS: ReadonlySet<string> = new Set(['put', 'delete', 'range', 'txn']);
+
+type KeyRequest = Extract<StoreRequest, { kind: 'store' | 'read' | 'mutate' }>;
+const KEY_REQUESTS: readonly StoreRequest['kind'][] = ['store', 'read', 'mutate'];
+/** The node applies its limits later, as it does for any other client. */
+const NO_LIMITS = { parts: Number.POSITIVE_INFINITY, valueBytes: Number.POSITIVE_INFINITY };
+const DELIVERIES: readonly (ListDelivery | undefined)[] = [undefined, 'streamed', 'transferred'];
 
 /** Collects values until the current callback and its promise jobs have run, and then sends them. */
 export class BatchWriter<Value extends ToStore | FromStore> {
@@ -82,9 +93,13 @@ export class BatchWriter<Value extends ToStore | FromStore> {
 
 /** Returns false if the value has no encoding. */
 function write(out: ByteWriter, value: ToStore | FromStore): boolean {
-  if (value.kind === 'store' && value.consistency === 'linearizable')
-    writeStoreOperation(out.u8(OPERATION), value.operation);
-  else if (value.kind === 'done' && KV_RESULTS.has(value.result.kind)) writeReply(out.u8(RESULT), value as KvReply);
+  if (value.kind === 'request' && KEY_REQUESTS.includes(value.request.kind)) {
+    out
+      .u8(REQUEST)
+      .u8(DELIVERIES.indexOf(value.delivery))
+      .f64(value.leaderWaitMs ?? Number.POSITIVE_INFINITY);
+    writeRequest(out, value.request as KeyRequest);
+  } else if (value.kind === 'done') writeResponse(out.u8(RESPONSE), value);
   else if (value.kind === 'events') {
     out
       .u8(EVENTS)
@@ -99,6 +114,32 @@ function write(out: ByteWriter, value: ToStore | FromStore): boolean {
   return true;
 }
 
+function writeRequest(out: ByteWriter, request: KeyRequest): void {
+  out.u8(KEY_REQUESTS.indexOf(request.kind));
+  if (request.kind === 'read') return writeQuery(out.bool(request.consistency === 'stale'), request.query);
+  if (request.kind === 'store')
+    return writeStoreOperation(out.bool(request.consistency === 'stale'), request.operation);
+  const { mutation, session: mark } = request;
+  writeMutation(out, mutation);
+  out.bool(mark !== undefined);
+  if (mark) writeWriteIds(out.varint(mark.session).varint(mark.seq).varint(mark.ackedBelow), mark.after ?? []);
+}
+
+function readRequest(reader: ByteReader): KeyRequest {
+  const kind = KEY_REQUESTS[reader.u8()];
+  if (kind === 'mutate') {
+    const mutation = readMutation(reader, NO_LIMITS);
+    return {
+      kind,
+      mutation,
+      session: reader.bool() ? { ...readSessionMark(reader), after: readWriteIds(reader) } : undefined,
+    };
+  }
+  const consistency = reader.bool() ? 'stale' : 'linearizable';
+  if (kind === 'read') return { kind, consistency, query: readQuery(reader) };
+  return { kind: 'store', consistency, operation: readStoreOperation(reader, 0, NO_LIMITS.parts) };
+}
+
 /** The bytes of the values are views into the batch. */
 export function readBatch<Value>({ bytes, cloned }: Batch<Value>, onValue: (id: number, value: Value) => void): void {
   let next = 0;
@@ -110,13 +151,13 @@ export function readBatch<Value>({ bytes, cloned }: Batch<Value>, onValue: (id: 
 }
 
 function read(reader: ByteReader, format: number): ToStore | FromStore {
-  if (format === RESULT) return readReply(reader) as { kind: 'done'; revision: Revision; result: KvResult };
-  // The node applies its limit on operations, as it does for any other client.
-  if (format === OPERATION)
+  if (format === RESPONSE) return readResponse(reader) as StoreResponse;
+  if (format === REQUEST)
     return {
-      kind: 'store',
-      operation: readStoreOperation(reader, 0, Number.POSITIVE_INFINITY),
-      consistency: 'linearizable',
+      kind: 'request',
+      delivery: DELIVERIES[reader.u8()],
+      leaderWaitMs: reader.f64(),
+      request: readRequest(reader),
     };
   const revision = reader.varint();
   const isPartial = reader.bool();

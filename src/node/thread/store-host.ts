@@ -1,10 +1,9 @@
 /** The node's end of the store traffic with the application's thread. */
 import type { StoreWatch } from '../../api/store-access.ts';
-import { arrayList, isLargeResult, ListExpiredError, listBehind } from '../../model/kv/item-list.ts';
+import { arrayList, isLargeResult, listBehind, ListExpiredError, type Reader } from '../../model/kv/item-list.ts';
 import type { KvEvent } from '../../model/kv/kv.ts';
 import type { StoreResponse, WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
-import { STREAMING_READER, sendInChunks } from '../chunked-responses.ts';
 import type { LocalStoreAccess } from '../local-store-access.ts';
 import {
   type Batch,
@@ -16,6 +15,8 @@ import {
   WINDOW_WEIGHT,
   weightOf,
 } from './store-batches.ts';
+import { ChunkPump } from '../../io/chunk-pump.ts';
+import { allChunks } from '../../wire/kv/response-chunks.ts';
 
 /** A large outcome is sent in parts of at most this size. */
 const PART_EVENTS = 512;
@@ -33,6 +34,8 @@ interface Delivery {
 export class StoreHost {
   readonly #store: HostedStore;
   readonly #writer: BatchWriter<FromStore>;
+  /** The callers that are waiting for a response. */
+  readonly #readers: Map<number, { isOver: boolean }> = new Map();
   readonly #watches: Map<number, StoreWatch> = new Map();
   /** The outcomes that wait for the window to open, in order. */
   readonly #deliveries: Delivery[] = [];
@@ -48,16 +51,31 @@ export class StoreHost {
 
   receive(batch: Batch<ToStore>): void {
     readBatch(batch, (id, value) => {
-      if (value.kind === 'watch') this.#watch(id, value);
-      else if (value.kind === 'unwatch') this.#forget(id)?.close();
+      if (value.kind === 'request') this.#submit(id, value);
+      else if (value.kind === 'watch') this.#watch(id, value);
       else if (value.kind === 'handled') this.#onHandled(value.weight);
-      else this.#store.submit(value, (response) => this.#respond(id, response), STREAMING_READER);
+      else this.#cancel(id);
     });
   }
 
   /** Sends the responses so far, without waiting for the end of the turn. */
   flush(): void {
     this.#writer.flush();
+  }
+
+  #submit(
+    id: number,
+    { request, leaderWaitMs, delivery = 'transferred' }: Extract<ToStore, { kind: 'request' }>,
+  ): void {
+    const reader = { isOver: false, delivery };
+    this.#readers.set(id, reader);
+    this.#store.submit(request, (response) => this.#respond(id, response, reader), reader, leaderWaitMs);
+  }
+
+  #cancel(id: number): void {
+    const reader = this.#readers.get(id);
+    if (reader !== undefined) reader.isOver = true;
+    this.#forget(id)?.close();
   }
 
   #watch(id: number, request: WatchRequest): void {
@@ -109,16 +127,27 @@ export class StoreHost {
     return watch;
   }
 
-  #respond(id: number, response: StoreResponse): void {
-    if (response.kind !== 'done' || !isLargeResult(response.result, response.lists))
-      return this.#writer.add(id, response);
-    sendInChunks(response, (chunk) => this.#writer.add(id, { kind: 'chunk', chunk })).then(
-      () => this.#writer.add(id, { kind: 'assembled' }),
-      (error: unknown) => {
-        const reason = errorMessage(error);
-        const isExpired = error instanceof ListExpiredError;
-        this.#writer.add(id, isExpired ? { kind: 'refused', code: 'BUSY', reason } : { kind: 'unknown', reason });
-      },
-    );
+  /** A large response is sent over several iterations of the event loop, because one message would stall the node. */
+  #respond(id: number, response: StoreResponse, reader: Reader): void {
+    if (response.kind !== 'done' || !isLargeResult(response.result, response.lists)) return this.#finish(id, response);
+    const isReady = (): boolean => {
+      if (!reader.isOver) return true;
+      pump.stop();
+      this.#finish(id, { kind: 'unknown', reason: 'the request was canceled' });
+      return false;
+    };
+    const fail = (error: unknown): void => {
+      const reason = errorMessage(error);
+      const isExpired = error instanceof ListExpiredError;
+      this.#finish(id, isExpired ? { kind: 'refused', code: 'BUSY', reason } : { kind: 'unknown', reason });
+    };
+    const write = (chunk: Uint8Array): void => this.#writer.add(id, { kind: 'chunk', chunk });
+    const end = (): void => this.#finish(id, { kind: 'assembled' });
+    const pump = new ChunkPump(allChunks(response), { isReady, write, end, fail }, () => response.lists?.release());
+  }
+
+  #finish(id: number, last: FromStore): void {
+    this.#readers.delete(id);
+    this.#writer.add(id, last);
   }
 }

@@ -16,7 +16,6 @@ import type { NodeHandle, Placement } from '../../api/node-handle.ts';
 import type { RequestInput } from '../../api/node-requests.ts';
 import type { NodeRunner } from '../node-runner.ts';
 import { hookEndOf } from '../library/shard-hooks.ts';
-import { isLargeResult, ListExpiredError } from '../../model/kv/item-list.ts';
 import { toAcquireColumns, toReleaseColumns } from './hook-call-columns.ts';
 import { toThreadFailure } from './thread-failures.ts';
 import {
@@ -37,8 +36,6 @@ import type { LocalNodeHandle } from '../local-node-handle.ts';
 import { EXIT_DELAY_MS } from './process-exit.ts';
 import { serveSyncCalls } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
-import { BusyError } from '../../api/kv/kv-errors.ts';
-import { sendInChunks } from '../chunked-responses.ts';
 import { type HostedStore, StoreHost } from './store-host.ts';
 
 export interface ThreadPorts {
@@ -284,12 +281,8 @@ export class ThreadHost {
     const handle = present(this.#handle, 'requests must not arrive before the node is running');
     const controller = new AbortController();
     this.#calls.set(id, controller);
-    const { signal } = controller;
-    const response =
-      name === 'kv'
-        ? this.#callKv(handle, id, input as RequestInput<'kv'>, signal)
-        : handle.ask(name, input as RequestInput<typeof name>, { signal });
-    void response
+    void handle
+      .ask(name, input as RequestInput<typeof name>, { signal: controller.signal })
       .then(
         (value): FromThread => ({ kind: 'response', id, value }),
         (error: unknown): FromThread => ({ kind: 'failed', id, failure: toThreadFailure(error) }),
@@ -299,16 +292,6 @@ export class ThreadHost {
         // An aborted request has already been rejected in the application's thread.
         if (!controller.signal.aborted) this.#queue.send(notice);
       });
-  }
-
-  /** Resolves with undefined if the result has been sent in chunks. */
-  async #callKv(handle: NodeHandle, id: number, input: RequestInput<'kv'>, signal: AbortSignal): Promise<unknown> {
-    const done = await handle.ask('kv', { ...input, delivery: 'transferred' }, { signal });
-    if (!isLargeResult(done.result, done.lists)) return done;
-    const send = (chunk: Uint8Array): void => this.#queue.send({ kind: 'responseChunk', id, chunk });
-    return await sendInChunks(done, send, signal).catch((error: unknown) => {
-      throw error instanceof ListExpiredError ? new BusyError(error.message) : error;
-    });
   }
 
   #reload({ id, config, problems }: Extract<ToThread, { kind: 'reload' }>): void {

@@ -124,8 +124,6 @@ export type FromThread =
       readonly fields: Readonly<Record<string, unknown>>;
     }
   | { readonly kind: 'response'; readonly id: number; readonly value: unknown }
-  /** Part of a large key-value result (`response-chunks.ts`). The `response` that follows the last part has no value. */
-  | { readonly kind: 'responseChunk'; readonly id: number; readonly chunk: Uint8Array }
   | { readonly kind: 'failed'; readonly id: number; readonly failure: ThreadFailure }
   /**
    * The final message, sent when everything has been closed. It carries the last view and statistics, if the core was

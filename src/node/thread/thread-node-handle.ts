@@ -17,14 +17,13 @@ import type { KeyLayout } from '../../model/shards/shard-hash.ts';
 import type { ShardLoad } from '../../model/shards/shard-load.ts';
 import type { Ownership, ShardState } from '../../model/shards/shard-map.ts';
 import { HANDLE_ARGUMENTS, type ReadingMethods } from '../../api/handle-arguments.ts';
-import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
+import { StoppedError } from '../../api/handle-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle, type Placement } from '../../api/node-handle.ts';
 import { checkedInput, type RequestResult, type RequestInput, type RequestName } from '../../api/node-requests.ts';
 import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { Ownerships, RESUME_CHECK_MS } from '../ownership/ownerships.ts';
-import { ResponseAssembler } from '../../wire/kv/response-chunks.ts';
 import { withCompactBytes } from './compact-bytes.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
@@ -51,10 +50,6 @@ export interface ThreadLink {
 interface PendingRequest {
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: Error) => void;
-  /** Whether the request writes keys, in which case it may take effect even if the thread exits without responding. */
-  readonly isWrite?: boolean;
-  /** Collects a result that arrives in chunks. */
-  assembler?: ResponseAssembler;
 }
 
 interface Subscription {
@@ -214,8 +209,7 @@ export class ThreadNodeHandle extends NodeHandle {
       const id = this.#lastId;
       // An input that cannot be cloned throws here, which rejects the promise.
       this.#link.post({ kind: 'request', id, name, input: withCompactBytes(checked) });
-      const isWrite = name === 'kv' && (checked as RequestInput<'kv'>).request.kind === 'mutate';
-      this.#waiting.set(id, { resolve, reject, isWrite });
+      this.#waiting.set(id, { resolve, reject });
       return () => {
         this.#waiting.delete(id);
         this.#post({ kind: 'abort', id });
@@ -256,22 +250,12 @@ export class ThreadNodeHandle extends NodeHandle {
     for (const { listener, after } of this.#subscriptions) if (seq > after || isLast) callListener(listener, event);
   }
 
-  addChunk(id: number, chunk: Uint8Array): void {
-    const waiting = this.#waiting.get(id);
-    if (waiting === undefined) return;
-    waiting.assembler ??= new ResponseAssembler();
-    waiting.assembler.add(chunk);
-  }
-
   /** Settles a request. The outcome is ignored if the request was aborted. */
   settle(id: number, outcome: { readonly value: unknown } | { readonly error: Error }): void {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
     if ('error' in outcome) waiting?.reject(outcome.error);
-    else {
-      const assembled = waiting?.assembler?.finish();
-      waiting?.resolve(assembled?.kind === 'reply' ? assembled.reply : outcome.value);
-    }
+    else waiting?.resolve(outcome.value);
   }
 
   /** Called when the thread has exited without a final view, before any listener is told. Returns the last state. */
@@ -290,8 +274,7 @@ export class ThreadNodeHandle extends NodeHandle {
       this.#views.take(last.view);
       this.#stats = last.stats;
     }
-    for (const { reject, isWrite } of this.#waiting.values())
-      reject(isWrite === true ? new OutcomeUnknownError('the node has stopped') : stopped());
+    for (const { reject } of this.#waiting.values()) reject(stopped());
     this.#waiting.clear();
     this.store.end();
     this.#subscriptions.clear();

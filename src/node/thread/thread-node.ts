@@ -235,9 +235,6 @@ export class ThreadNode implements NodeRunner {
       case 'log':
         this.#loggerOf(notice.components)?.log(notice.level, notice.event, notice.fields);
         return;
-      case 'responseChunk':
-        this.#handle?.addChunk(notice.id, notice.chunk);
-        return;
       case 'response':
         this.#handle?.settle(notice.id, { value: notice.value });
         return;

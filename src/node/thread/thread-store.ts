@@ -1,10 +1,9 @@
 /** The application's end of the store traffic with a node's thread. */
-import type { DirectStore, OnStoreResponse } from '../../api/direct-store.ts';
+import type { DirectStore, OnStoreResponse, SubmitOptions } from '../../api/direct-store.ts';
 import { callListener } from '../../api/guarded-calls.ts';
 import type { KvEvent } from '../../model/kv/kv.ts';
-import type { StoreRequest, WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
+import type { StoreRequest, StoreResponse, WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
 import { ResponseAssembler } from '../../wire/kv/response-chunks.ts';
-import { assembledResponse } from '../chunked-responses.ts';
 import {
   type Batch,
   BatchWriter,
@@ -37,11 +36,22 @@ export class ThreadStore implements DirectStore {
     this.#writer = new BatchWriter(send);
   }
 
-  submit(request: StoreRequest, onResponse: OnStoreResponse): void {
+  submit(request: StoreRequest, onResponse: OnStoreResponse, options?: SubmitOptions): () => void {
+    const id = ++this.#lastId;
     if (this.#isOver)
-      return queueMicrotask(() => onResponse({ kind: 'refused', code: 'STOPPED', reason: STOPPED }, undefined));
-    this.#writer.add(++this.#lastId, request);
-    this.#waiting.set(this.#lastId, onResponse);
+      queueMicrotask(() => onResponse({ kind: 'refused', code: 'STOPPED', reason: STOPPED }, undefined));
+    else {
+      this.#writer.add(id, {
+        kind: 'request',
+        request,
+        leaderWaitMs: options?.leaderWaitMs,
+        delivery: options?.delivery,
+      });
+      this.#waiting.set(id, onResponse);
+    }
+    return () => {
+      if (this.#waiting.has(id)) this.#writer.add(id, { kind: 'cancel' });
+    };
   }
 
   watch(request: WatchRequest, listener: (outcome: WatchOutcome) => void): { close(): void } {
@@ -51,7 +61,7 @@ export class ThreadStore implements DirectStore {
     else this.#writer.add(id, { ...request, kind: 'watch' });
     return {
       close: () => {
-        if (this.#watches.delete(id)) this.#writer.add(id, { kind: 'unwatch' });
+        if (this.#watches.delete(id)) this.#writer.add(id, { kind: 'cancel' });
       },
     };
   }
@@ -71,8 +81,7 @@ export class ThreadStore implements DirectStore {
         assembler.add(value.chunk);
       } else {
         const onResponse = this.#waiting.get(id);
-        const response =
-          value.kind === 'assembled' ? assembledResponse(this.#assemblers.get(id) as ResponseAssembler) : value;
+        const response = value.kind === 'assembled' ? (this.#assemblers.get(id)?.finish() as StoreResponse) : value;
         this.#waiting.delete(id);
         this.#assemblers.delete(id);
         onResponse?.(response, output.cluster);

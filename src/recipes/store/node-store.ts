@@ -28,6 +28,8 @@ import {
   type TxnResult,
   UNREACHABLE_AFTER_MS,
 } from './store.ts';
+import type { OnStoreResponse, SubmitOptions } from '../../api/direct-store.ts';
+import { withOwnLists } from '../../wire/kv/response-chunks.ts';
 
 const BACKOFF_MS = 50;
 const BACKOFF_MS_MAX = 1_000;
@@ -38,6 +40,9 @@ const ETCD_MESSAGES: Readonly<Partial<Record<StoreRefusal, string>>> = {
   STORAGE_FULL: STORE_ERRORS.noSpace,
   TOO_LARGE: 'etcdserver: request is too large',
 };
+
+/** The node's limit on the keys in one result does not apply, as on the etcd port. */
+const STREAMED: SubmitOptions = { delivery: 'streamed' };
 
 interface Done<Kind extends StoreResult['kind']> {
   readonly revision: Revision;
@@ -156,14 +161,15 @@ export class NodeStore extends QueuedStore {
   #attempt(node: StoreNode, request: StoreRequest, deadline: Deadline): Promise<StoreResponse> {
     return new Promise((resolve) => {
       deadline.onExpired = (reason) => resolve({ kind: 'unknown', reason });
-      node.store.submit(request, (response, cluster) => {
+      const onResponse: OnStoreResponse = (response, cluster) => {
         const isResponse =
           response.kind === 'done' || (response.kind === 'refused' && !TRANSIENT.includes(response.code));
         this.#deadlines.onOutcome(isResponse ? undefined : response.reason);
         if (response.kind === 'done' && cluster !== this.#cluster) this.#onCluster(cluster);
         if (response.kind === 'done') this.#watches.onRevision(response.revision);
-        resolve(response);
-      });
+        resolve(withOwnLists(response));
+      };
+      node.store.submit(request, onResponse, STREAMED);
     });
   }
 

@@ -220,6 +220,11 @@ function requirementsForRequest(request: StoreRequest): readonly AccessRequireme
     case 'changeAlarm':
     case 'changeAuth':
     case 'compact':
+    // No method of the etcd API sends these, and their sessions are checked only in `guarded-kv.ts`.
+    case 'mutate':
+    case 'read':
+    case 'openSession':
+    case 'closeSession':
       return ADMIN;
     case 'grantLease':
     case 'revokeLease':
@@ -243,12 +248,12 @@ const ADMIN: readonly AccessRequirement[] = [{ kind: 'manage', permission: 'admi
  * used for all of them.
  */
 function methodOf(request: StoreRequest): string {
-  if (request.kind !== 'store') return METHODS[request.kind];
+  if (request.kind !== 'store') return METHODS[request.kind] ?? request.kind;
   const methods = { range: 'Range', put: 'Put', delete: 'DeleteRange', txn: 'Txn' } as const;
   return `etcdserverpb.KV/${methods[request.operation.kind]}`;
 }
 
-const METHODS: Readonly<Record<Exclude<StoreRequest['kind'], 'store'>, string>> = {
+const METHODS: Readonly<Partial<Record<StoreRequest['kind'], string>>> = {
   compact: 'etcdserverpb.KV/Compact',
   grantLease: 'etcdserverpb.Lease/LeaseGrant',
   revokeLease: 'etcdserverpb.Lease/LeaseRevoke',

@@ -60,12 +60,8 @@ export const FRESH_READ: Extract<StoreRequest, { kind: 'store' }> = {
   consistency: 'linearizable',
 };
 
-/**
- * The status for each rejection code. An undefined entry means that the rejection reason is already a message that
- * clients recognize.
- */
-const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefined>> = {
-  INVALID: undefined,
+/** The status for each rejection code. For `INVALID`, the reason is already a message that clients recognize. */
+const REFUSALS: Readonly<Partial<Record<StoreRefusal, readonly [Code, string]>>> = {
   NO_SPACE: ['resourceExhausted', STORE_ERRORS.noSpace],
   NO_LEADER: ['unavailable', NO_LEADER],
   BUSY: ['resourceExhausted', 'etcdserver: too many requests'],

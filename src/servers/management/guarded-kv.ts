@@ -34,8 +34,7 @@ export function callKv(context: Context, caller: Caller, request: KvRequest, opt
 }
 
 function callNode(handle: NodeHandle, request: KvRequest, { delivery, ...options }: KvOptions): Promise<KvDone> {
-  if (request.kind !== 'read') return handle.kv(request, options);
-  return handle.ask('kv', { request, leaderWaitMs: options.leaderWaitMs, delivery }, options);
+  return handle.sendKv(request, request.kind === 'read' ? { ...options, delivery } : options);
 }
 
 async function callChecked(

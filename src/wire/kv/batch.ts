@@ -274,7 +274,7 @@ export function sessionMarkOf(item: Uint8Array): SessionMark | undefined {
   return reader.u8() === MUTATE_IN_SESSION ? readSessionMark(reader) : undefined;
 }
 
-function readSessionMark(reader: ByteReader): SessionMark {
+export function readSessionMark(reader: ByteReader): SessionMark {
   return { session: reader.varint(), seq: reader.varint(), ackedBelow: reader.varint() };
 }
 

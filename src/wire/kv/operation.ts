@@ -16,6 +16,9 @@ const TARGETS: readonly KvCompare['target'][] = ['version', 'createRevision', 'm
 const KEYS_ONLY = 1;
 const COUNT_ONLY = 2;
 
+const LIMITS: Limits = { parts: KV_TXN_PARTS_MAX, valueBytes: KV_REQUEST_BYTES_MAX };
+type Limits = { readonly parts: number; readonly valueBytes: number };
+
 export function writeMutation(out: ByteWriter, mutation: KvMutation): void {
   if (mutation.kind === 'txn') writeTransaction(out, mutation);
   else writeOperation(out, mutation);
@@ -25,10 +28,10 @@ export function writeMutation(out: ByteWriter, mutation: KvMutation): void {
  * Reads a mutation. Keys and values are views into the reader's buffer. Throws {@link DecodeError} if the data is
  * malformed.
  */
-export function readMutation(reader: ByteReader): KvMutation {
+export function readMutation(reader: ByteReader, limits: Limits = LIMITS): KvMutation {
   const kind = reader.u8();
-  if (kind === TXN) return readTransaction(reader);
-  const operation = readOperationOf(kind, reader);
+  if (kind === TXN) return readTransaction(reader, limits);
+  const operation = readOperationOf(kind, reader, limits);
   if (operation.kind === 'range') throw new DecodeError('expected a write operation, but got a range request');
   return operation;
 }
@@ -69,11 +72,11 @@ function writeOperation(out: ByteWriter, operation: KvOperation): void {
   }
 }
 
-function readOperationOf(kind: number, reader: ByteReader): KvOperation {
+function readOperationOf(kind: number, reader: ByteReader, limits: Limits): KvOperation {
   switch (kind) {
     case PUT: {
       const prevKv = reader.bool();
-      return { kind: 'put', key: reader.blob(), value: reader.blob(KV_REQUEST_BYTES_MAX), prevKv };
+      return { kind: 'put', key: reader.blob(), value: reader.blob(limits.valueBytes), prevKv };
     }
     case DELETE: {
       const prevKv = reader.bool();
@@ -95,10 +98,10 @@ function writeTransaction(out: ByteWriter, { compares, success, failure }: KvTra
   }
 }
 
-function readTransaction(reader: ByteReader): KvTransaction {
-  const compares = readList(reader, KV_TXN_PARTS_MAX, () => readCompare(reader));
-  const success = readList(reader, KV_TXN_PARTS_MAX, () => readOperationOf(reader.u8(), reader));
-  const failure = readList(reader, KV_TXN_PARTS_MAX, () => readOperationOf(reader.u8(), reader));
+function readTransaction(reader: ByteReader, limits: Limits): KvTransaction {
+  const compares = readList(reader, limits.parts, () => readCompare(reader, limits));
+  const success = readList(reader, limits.parts, () => readOperationOf(reader.u8(), reader, limits));
+  const failure = readList(reader, limits.parts, () => readOperationOf(reader.u8(), reader, limits));
   return { kind: 'txn', compares, success, failure };
 }
 
@@ -108,11 +111,11 @@ function writeCompare(out: ByteWriter, compare: KvCompare): void {
   else out.varint(compare.operand);
 }
 
-function readCompare(reader: ByteReader): KvCompare {
+function readCompare(reader: ByteReader, limits: Limits): KvCompare {
   const target = TARGETS[reader.u8()];
   const relation = RELATIONS[reader.u8()];
   if (target === undefined || relation === undefined) throw new DecodeError('unknown key comparison');
   const key = reader.blob();
-  if (target === 'value') return { key, relation, target, operand: reader.blob(KV_REQUEST_BYTES_MAX) };
+  if (target === 'value') return { key, relation, target, operand: reader.blob(limits.valueBytes) };
   return { key, relation, target, operand: reader.varint() };
 }

@@ -5,18 +5,16 @@
 import { unreachable } from '../../base/assert.ts';
 import { type ByteReader, type ByteWriter, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type {
-  KeyValue,
-  KvResponse,
-  KvRefusal,
-  KvReply,
-  KvResult,
-  KvStateRefusal,
-  Revision,
-} from '../../model/kv/kv.ts';
+import type { KeyValue, KvReply, KvResult, KvStateRefusal } from '../../model/kv/kv.ts';
 import type { LogIndex } from '../../model/ids.ts';
 import { NO_LEASE } from '../../model/kv/kv.ts';
-import type { StoreResult } from '../../model/kv/store-request.ts';
+import {
+  isKvResult,
+  responseFrom,
+  type StoreRefusal,
+  type StoreResponse,
+  type StoreResult,
+} from '../../model/kv/store-request.ts';
 import { readAuthView, readList, writeAuthView } from './auth-view.ts';
 import { readLease, writeLease } from './lease.ts';
 import { KV_TXN_PARTS_MAX, LARGE_TXN_PARTS_MAX } from './limits.ts';
@@ -30,24 +28,23 @@ const STATE_REFUSALS: readonly KvStateRefusal[] = [
   'INVALID',
   'NO_SPACE',
 ];
-const REFUSALS: readonly KvRefusal[] = ['NO_LEADER', 'BUSY', 'TOO_LARGE', 'STORAGE_FULL', 'NOT_A_MEMBER', 'STOPPED'];
+const REFUSALS: readonly StoreRefusal[] = ['NO_LEADER', 'BUSY', 'TOO_LARGE', 'STORAGE_FULL', 'NOT_A_MEMBER', 'STOPPED'];
 const REASON_BYTES_MAX = 512;
 const ELLIPSIS = '...';
 /** This is added to a result's type number if each key is followed by its lease. */
 const WITH_LEASES = 16;
 
-/** The results that only etcd clients receive. */
-export type StoreOnlyResult = Exclude<StoreResult, KvResult>;
+type StoreOnlyResult = Exclude<StoreResult, KvResult>;
 
-/**
- * The response to a forwarded request. The last variant is sent only to members that forwarded an etcd client's
- * request.
- */
 export type ForwardedResponse =
-  | KvResponse
+  | StoreResponse
   /** The read is large, so the forwarding node must serve it from its own replica once it has applied `index`. */
-  | { readonly kind: 'readLocally'; readonly index: LogIndex }
-  | { readonly kind: 'store'; readonly revision: Revision; readonly result: StoreOnlyResult };
+  | { readonly kind: 'readLocally'; readonly index: LogIndex };
+
+/** Returns true if the code comes from the state machine, and not from a node that could not serve the request. */
+export function isStateRefusal(code: StoreRefusal): code is StoreRefusal & KvStateRefusal {
+  return !REFUSALS.includes(code);
+}
 
 export function writeKeyValue(out: ByteWriter, kv: KeyValue): void {
   out.blob(kv.key).varint(kv.createRevision).varint(kv.modRevision).varint(kv.version).blob(kv.value);
@@ -83,22 +80,24 @@ export function readReply(reader: ByteReader): KvReply {
 
 export function writeResponse(out: ByteWriter, response: ForwardedResponse): void {
   switch (response.kind) {
-    case 'reply':
-      out.u8(1);
-      writeReply(
-        out,
-        response.reply.kind === 'done' ? response.reply : { ...response.reply, reason: fit(response.reply.reason) },
-      );
+    case 'done': {
+      const { revision, result } = response;
+      if (isKvResult(result)) writeReply(out.u8(1), { kind: 'done', revision, result });
+      else writeStoreResult(out.u8(4).varint(revision), result);
       return;
-    case 'refused':
-      out.u8(2).u8(REFUSALS.indexOf(response.code)).text(fit(response.reason));
+    }
+    case 'refused': {
+      const { code, reason } = response;
+      if (isStateRefusal(code)) writeReply(out.u8(1), { kind: 'refused', code, reason: fit(reason) });
+      else out.u8(2).u8(REFUSALS.indexOf(code)).text(fit(reason));
       return;
-    case 'unknown':
-      out.u8(3).text(fit(response.reason));
+    }
+    case 'unknown': {
+      const reason = fit(response.reason);
+      if (response.isCommitted === true) writeReply(out.u8(1), { kind: 'refused', code: 'REPLY_GONE', reason });
+      else out.u8(3).text(reason);
       return;
-    case 'store':
-      writeStoreResult(out.u8(4).varint(response.revision), response.result);
-      return;
+    }
     case 'readLocally':
       out.u8(5).varint(response.index);
       return;
@@ -119,7 +118,7 @@ export function readResponse(reader: ByteReader): ForwardedResponse {
   const kind = reader.u8();
   switch (kind) {
     case 1:
-      return { kind: 'reply', reply: readReply(reader) };
+      return responseFrom(readReply(reader));
     case 2: {
       const code = REFUSALS[reader.u8()];
       if (code === undefined) throw new DecodeError('unknown error code for a rejected key-value request');
@@ -128,7 +127,7 @@ export function readResponse(reader: ByteReader): ForwardedResponse {
     case 3:
       return { kind: 'unknown', reason: reader.text(REASON_BYTES_MAX) };
     case 4:
-      return { kind: 'store', revision: reader.varint(), result: readStoreResult(reader) };
+      return { kind: 'done', revision: reader.varint(), result: readStoreResult(reader) };
     case 5:
       return { kind: 'readLocally', index: reader.varint() as LogIndex };
     default:

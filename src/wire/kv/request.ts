@@ -2,9 +2,9 @@
 import { unreachable } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { EARLIER_WRITES_MAX, type KvRequest, type StoreOperation, type WriteId } from '../../model/kv/kv.ts';
+import { EARLIER_WRITES_MAX, type StoreOperation, type WriteId } from '../../model/kv/kv.ts';
 import type { StoreRequest } from '../../model/kv/store-request.ts';
-import { decodeKvItem, encodeKvItem, isStoreItem, type KvItem } from './batch.ts';
+import { decodeKvItem, isStoreItem, type KvItem } from './batch.ts';
 import { readLease, writeLease } from './lease.ts';
 import { readQuery, writeQuery } from './operation.ts';
 import { isReadOnly } from './store-checks.ts';
@@ -27,7 +27,7 @@ export type LeaderLeaseRequest = Extract<StoreRequest, { kind: 'renewLease' | 'r
 export type ForwardedKvRequest =
   /** `after` lists the writes that this one must follow. It is not part of the log entry. */
   | { readonly kind: 'item'; readonly item: Uint8Array; readonly after?: readonly WriteId[] }
-  | Extract<KvRequest, { kind: 'read' }>
+  | Extract<StoreRequest, { kind: 'read' }>
   /** The operation is read-only. */
   | Extract<StoreRequest, { kind: 'store' }>
   | LeaderLeaseRequest
@@ -114,7 +114,10 @@ export function readForwardedRequest(reader: ByteReader): ForwardedKvRequest {
       const item = reader.blob();
       const read = decodeKvItem(item, FRAME_ITEMS_MAX);
       if (!isAllowedFromPeer(read)) throw new DecodeError(`a peer must not send requests of type ${read.kind}`);
-      return form === ITEM ? { kind: 'item', item } : { kind: 'item', item, after: readWriteIds(reader) };
+      if (form === ITEM) return { kind: 'item', item };
+      const after = readWriteIds(reader);
+      checkWriteCount(after.length);
+      return { kind: 'item', item, after };
     }
     case READ: {
       const consistency = reader.bool() ? 'stale' : 'linearizable';
@@ -141,18 +144,16 @@ export function readForwardedRequest(reader: ByteReader): ForwardedKvRequest {
   }
 }
 
-function writeWriteIds(out: ByteWriter, writes: readonly WriteId[]): void {
+export function writeWriteIds(out: ByteWriter, writes: readonly WriteId[]): void {
   out.varint(writes.length);
   for (const { session, seq } of writes) out.varint(session).varint(seq);
 }
 
-function readWriteIds(reader: ByteReader): WriteId[] {
-  const length = reader.count();
-  checkWriteCount(length);
-  return Array.from({ length }, () => ({ session: reader.varint(), seq: reader.varint() }));
+export function readWriteIds(reader: ByteReader): WriteId[] {
+  return Array.from({ length: reader.count() }, () => ({ session: reader.varint(), seq: reader.varint() }));
 }
 
-function checkWriteCount(count: number): void {
+export function checkWriteCount(count: number): void {
   if (count > EARLIER_WRITES_MAX) throw new DecodeError(`a write can follow at most ${EARLIER_WRITES_MAX} others`);
 }
 
@@ -187,14 +188,4 @@ export function checkForwardedRequest(request: ForwardedKvRequest): void {
   const out = new ByteWriter(64);
   writeForwardedRequest(out, request);
   readForwardedRequest(new ByteReader(out.finish()));
-}
-
-/** Converts a request to the form in which it is written to the log or forwarded to the leader. */
-export function toForwardedRequest(request: KvRequest): ForwardedKvRequest {
-  if (request.kind === 'read') return request;
-  const item = encodeKvItem(request);
-  const after = request.kind === 'mutate' ? request.session?.after : undefined;
-  if (after === undefined || after.length === 0) return { kind: 'item', item };
-  checkWriteCount(after.length);
-  return { kind: 'item', item, after };
 }

@@ -9,7 +9,7 @@ import { ByteReader, ByteWriter, concatBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { type ItemList, idsOf, keysOf, pairsOf, type SizedList, withLazyArray } from '../../model/kv/item-list.ts';
 import type { KeyValue, KvResult, LeaseId } from '../../model/kv/kv.ts';
-import type { StoreResult } from '../../model/kv/store-request.ts';
+import { isKvResult, type StoreResponse, type StoreResult } from '../../model/kv/store-request.ts';
 import { readList } from './auth-view.ts';
 import { readLease, writeLease } from './lease.ts';
 import { type ForwardedResponse, leasesFlag, readResponse, readKvs, writeResponse, writeKvs } from './reply.ts';
@@ -83,6 +83,23 @@ export function* responseChunks(response: ForwardedResponse): Generator<Uint8Arr
     }
   }
   return out.finish();
+}
+
+/** Yields all chunks, including the last. */
+export function* allChunks(response: ForwardedResponse): Generator<Uint8Array, void, undefined> {
+  yield yield* responseChunks(response);
+}
+
+/** Returns a response that owns its lists, and releases those in the store. */
+export function withOwnLists(response: StoreResponse): StoreResponse {
+  if (response.kind !== 'done' || response.lists === undefined) return response;
+  const assembler = new ResponseAssembler();
+  try {
+    for (const chunk of allChunks(response)) assembler.add(chunk);
+  } finally {
+    response.lists.release();
+  }
+  return assembler.finish() as StoreResponse;
 }
 
 /** Rebuilds a response from its chunks. Its methods throw {@link DecodeError} if the data is malformed. */
@@ -167,10 +184,9 @@ class SegmentList<Item> implements SizedList<Item> {
 }
 
 function withoutLists(response: ForwardedResponse): ForwardedResponse {
-  if (response.kind === 'reply' && response.reply.kind === 'done')
-    return { kind: 'reply', reply: { ...response.reply, result: withoutPairs(response.reply.result) } };
-  if (response.kind !== 'store') return response;
+  if (response.kind !== 'done') return response;
   const { result } = response;
+  if (isKvResult(result)) return { ...response, result: withoutPairs(result) };
   if (result.kind === 'leases') return { ...response, result: { kind: 'leases', ids: [] } };
   if (result.kind !== 'lease') return response;
   const { id, ttlSeconds, remainingSeconds } = result;
@@ -199,13 +215,11 @@ function flatten(result: KvResult): KvResult[] {
 }
 
 function slotsOf(response: ForwardedResponse): Slot[] {
-  if (response.kind === 'reply' && response.reply.kind === 'done') {
-    const { result, lists } = response.reply;
-    return flatten(result).map((part) => slotIn(part, pairsOf(part, lists), PAIRS));
-  }
-  const result = response.kind === 'store' ? response.result : undefined;
-  if (result?.kind === 'lease') return [slotIn(result, keysOf(result), KEYS)];
-  return result?.kind === 'leases' ? [slotIn(result, idsOf(result), LEASES)] : [];
+  if (response.kind !== 'done') return [];
+  const { result, lists } = response;
+  if (isKvResult(result)) return flatten(result).map((part) => slotIn(part, pairsOf(part, lists), PAIRS));
+  if (result.kind === 'lease') return [slotIn(result, keysOf(result), KEYS)];
+  return result.kind === 'leases' ? [slotIn(result, idsOf(result), LEASES)] : [];
 }
 
 /** The names of the fields that hold lists. */

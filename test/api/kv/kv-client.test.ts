@@ -16,14 +16,15 @@ import { toKeyRange } from '../../../src/api/kv/kv-arguments.ts';
 import { type KvSend, KvClient } from '../../../src/api/kv/kv-client.ts';
 import {
   BusyError,
-  doneOrError,
   InvalidKvRequestError,
   type KvDone,
   NoLeaderError,
+  storeError,
 } from '../../../src/api/kv/kv-errors.ts';
 import { TimedOutError, UnreachableError } from '../../../src/client/client-errors.ts';
 import { SYSTEM_TIMERS } from '../../../src/io/system-timers.ts';
 import { TEST_SEED } from '../../budget.ts';
+import { responseFrom } from '../../../src/model/kv/store-request.ts';
 
 type Fate = 'done' | 'answer lost' | 'request lost' | 'no leader' | 'busy' | 'disk full';
 
@@ -48,9 +49,9 @@ class Store {
         ? [this.kv.range(request.query)]
         : this.kv.apply(this.#index as LogIndex, 1 as Term, { timeMs: 1, items: [request] });
     if (fate === 'answer lost') throw new OutcomeUnknownError('no answer');
-    const done = doneOrError({ kind: 'reply', reply: replies[0] as KvReply });
-    if (done instanceof Error) throw done;
-    return done;
+    const response = responseFrom(replies[0] as KvReply);
+    if (response.kind !== 'done') throw storeError(response);
+    return response as KvDone;
   };
 }
 

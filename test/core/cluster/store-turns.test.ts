@@ -12,7 +12,7 @@ import { Simulation } from '../../sim/world/simulation.ts';
 import { Trace } from '../../sim/world/trace.ts';
 
 const PUT: ClusterInput = {
-  kind: 'kvRequests',
+  kind: 'storeRequests',
   requests: [
     {
       requestId: 1_000_000 as RequestId,
@@ -72,7 +72,7 @@ describe('a turn with only store traffic', () => {
     const acknowledgement = follower.receive(appends);
     assert.deepEqual(kindsOf(acknowledgement), ['persist', 'sendPeer']);
     const notices = leader.receive(acknowledgement);
-    assert.deepEqual(kindsOf(notices), ['sendPeer', 'sendPeer', 'kvResponses']);
+    assert.deepEqual(kindsOf(notices), ['sendPeer', 'sendPeer', 'storeResponses']);
     assert.deepEqual(follower.receive(notices), []);
     assert.equal(follower.cluster.revision, leader.cluster.revision);
   });
@@ -83,14 +83,14 @@ describe('a turn with only store traffic', () => {
     const response = leader.receive(follower.receive(leader.receive(forwarded)));
     const modes = [...forwarded, ...response].flatMap((effect) => (effect.kind === 'sendPeer' ? [effect.when] : []));
     assert.deepEqual(modes, ['routine', 'routine', 'routine', 'routine']);
-    assert.ok(kindsOf(follower.receive(response)).includes('kvResponses'));
+    assert.ok(kindsOf(follower.receive(response)).includes('storeResponses'));
   });
 
   it('does not keep a leader from renewing its lease if its timer never gets to fire', () => {
     const [leader] = formed(1);
     for (let i = 0; i < 2_000; i++, leader.now += 1) {
       assert.ok(leader.cluster.mayServeUntil > leader.now + 100, `the lease is about to end after ${i} ms`);
-      assert.ok(kindsOf(leader.turn(PUT)).includes('kvResponses'));
+      assert.ok(kindsOf(leader.turn(PUT)).includes('storeResponses'));
     }
   });
 

@@ -46,6 +46,7 @@ function setUp(t: TestContext, script: (StoreResponse | undefined)[]) {
       submit: (_request, onResponse) => {
         const response = world.script.length > 1 ? world.script.shift() : world.script[0];
         if (response !== undefined) queueMicrotask(() => onResponse(response, world.cluster));
+        return () => undefined;
       },
       watch: () => ({ close: () => undefined }),
     },

@@ -136,6 +136,21 @@ for (const thread of ['own', 'caller'] as const)
     );
   });
 
+it('rejects a request of node.kv that is over a limit, and serves the others in its batch', async (t) => {
+  const { kv } = (await start(t)).node;
+  const puts = Array.from({ length: 129 }, (_, at) => ({ kind: 'put', key: `${at}`, value: '' }) as const);
+  const calls = [kv.txn([], puts), kv.put('large', new Uint8Array(2_000_000)), kv.put('small', '1')];
+  const outcomes = await Promise.all(
+    calls.map((call) =>
+      call.then(
+        () => 'done',
+        ({ code }: { code: string }) => code,
+      ),
+    ),
+  );
+  assert.deepEqual(outcomes, ['FUNK_INVALID_KV_REQUEST', 'FUNK_TOO_LARGE', 'done']);
+});
+
 it('loses no event and fails no call while the application is blocked', async (t) => {
   const { direct } = await start(t);
   const { revision } = await direct.txn(performing([putting('first', Buffer.of())]));

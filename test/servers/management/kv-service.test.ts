@@ -167,7 +167,7 @@ describe('funk.v1.Kv', () => {
       const lossy = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })));
       lossy.handle.answers.kv = (input) => {
         if (input.request.kind === 'mutate') throw new OutcomeUnknownError('leadership was lost');
-        return node.handle.ask('kv', input);
+        return node.handle.kv(input.request);
       };
       for (const verb of [
         ['put', 'a', '1'],

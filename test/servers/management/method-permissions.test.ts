@@ -147,8 +147,8 @@ describe('the management API with authentication enabled', () => {
     await users.setPassword('eve', 'eve');
     await using kv = connectKv(node.address, as('eve'));
     await kv.put('e', '1');
-    const write = node.handle.kv.bind(node.handle);
-    t.mock.method(node.handle, 'kv', async (request: KvRequest) => {
+    const write = node.handle.sendKv.bind(node.handle);
+    t.mock.method(node.handle, 'sendKv', async (request: KvRequest) => {
       const done = await write(request);
       await users.change({ kind: 'deleteUser', user: 'eve' });
       return done;

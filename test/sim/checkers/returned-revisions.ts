@@ -1,5 +1,5 @@
 /** Checks that a read never returns an older revision than the same node returned before it began (raft.md 7.3). */
-import type { KvRequest, Revision } from '../../../src/model/kv/kv.ts';
+import type { Revision } from '../../../src/model/kv/kv.ts';
 import type { StoreRequest } from '../../../src/model/kv/store-request.ts';
 import type { SimulatedProcess } from '../world/process.ts';
 import { Violation } from './violation.ts';
@@ -9,7 +9,7 @@ export class ReturnedRevisions {
   readonly #highest: Map<string, Revision> = new Map();
 
   /** Returns the function to call with the revision in the response. */
-  onRequest(process: SimulatedProcess, request: KvRequest | StoreRequest): (revision: Revision) => void {
+  onRequest(process: SimulatedProcess, request: StoreRequest): (revision: Revision) => void {
     const keyOf = (): string => `${process.cluster.clusterId} ${process.machine}`;
     const key = keyOf();
     const before = this.#highest.get(key) ?? 0;

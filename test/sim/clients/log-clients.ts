@@ -5,7 +5,7 @@
  */
 import { utf8 } from '../../../src/base/bytes.ts';
 import type { ClusterId } from '../../../src/model/ids.ts';
-import type { KvResponse, KvMutation, KvReply, KvRequest, KvResult } from '../../../src/model/kv/kv.ts';
+import type { KvMutation, KvReply, KvRequest, KvResult } from '../../../src/model/kv/kv.ts';
 import { Chance } from '../world/chance.ts';
 import { checkLinearizable, partition } from '../history/linearizability.ts';
 import {
@@ -21,6 +21,8 @@ import { RandomKvClients } from './random-kv-clients.ts';
 import { StoreClients } from './store-clients.ts';
 import type { Simulation } from '../world/simulation.ts';
 import { Violation } from '../checkers/violation.ts';
+import type { StoreResponse, StoreResult } from '../../../src/model/kv/store-request.ts';
+import { isStateRefusal } from '../../../src/wire/kv/reply.ts';
 
 const THINK_MS = 120;
 /** A write that gets no response within this time is abandoned, and its outcome is unknown. */
@@ -190,14 +192,16 @@ export class LogClients {
   }
 
   /** Handles a response. Returns false if the call must be retried. */
-  #onResponse(call: Call, answer: KvResponse | undefined): boolean {
+  #onResponse(call: Call, answer: StoreResponse | undefined): boolean {
     const { client, input } = call;
+    if (answer?.kind === 'unknown' && answer.isCommitted === true)
+      throw new Violation(`I-23: client ${client.number} lost the reply to request ${client.seq}: ${answer.reason}`);
     if (answer === undefined || answer.kind === 'unknown') {
       call.isUncertain = input.kind !== 'read';
       return false;
     }
-    if (answer.kind === 'refused') return false;
-    const { reply } = answer;
+    if (answer.kind === 'refused' && !isStateRefusal(answer.code)) return false;
+    const reply = answer as KvReply;
     if (reply.kind === 'done') {
       this.#record.ended(call.open, reply);
       if (client.number === READER) checkWrites(call.key, reply.result);
@@ -240,7 +244,7 @@ export class LogClients {
     });
   }
 
-  #ask(request: KvRequest, heard: (answer: KvResponse | undefined) => void): void {
+  #ask(request: KvRequest, heard: (answer: StoreResponse | undefined) => void): void {
     askAnyNode(this.#simulation, { chance: this.#chance, clusterId: this.#clusterId }, request, heard);
   }
 
@@ -319,6 +323,6 @@ function valueIn({ kvs }: Extract<KvResult, { kind: 'range' }>): number {
   return kv === undefined ? EMPTY_REGISTER : Number(String.fromCharCode(...kv.value));
 }
 
-function resultIn(answer: KvResponse | undefined): KvResult | undefined {
-  return answer?.kind === 'reply' && answer.reply.kind === 'done' ? answer.reply.result : undefined;
+function resultIn(answer: StoreResponse | undefined): StoreResult | undefined {
+  return answer?.kind === 'done' ? answer.result : undefined;
 }

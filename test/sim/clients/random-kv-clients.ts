@@ -4,20 +4,15 @@
  */
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import type { ClusterId } from '../../../src/model/ids.ts';
-import type {
-  KeyValue,
-  KvResponse,
-  KvCompare,
-  KvMutation,
-  KvOperation,
-  KvRequest,
-  KvResult,
-} from '../../../src/model/kv/kv.ts';
+import type { KeyValue, KvCompare, KvMutation, KvOperation, KvRequest, KvResult } from '../../../src/model/kv/kv.ts';
 import type { RangeQuery } from '../../../src/model/kv/kv.ts';
 import { Chance } from '../world/chance.ts';
 import { askAnyNode } from './kv-calls.ts';
 import type { KvRecord, OpenKv } from './kv-record.ts';
 import type { Simulation } from '../world/simulation.ts';
+import type { StoreResponse } from '../../../src/model/kv/store-request.ts';
+import type { KvDone } from '../../../src/api/kv/kv-errors.ts';
+import { isStateRefusal } from '../../../src/wire/kv/reply.ts';
 
 const THINK_MS = 150;
 const CALL_TIMEOUT_MS = 5_000;
@@ -68,7 +63,7 @@ export class RandomKvClients {
 
   #openSession(wanderer: RandomClient, then: () => void): void {
     this.#ask({ kind: 'openSession' }, (answer) => {
-      const result = answer?.kind === 'reply' && answer.reply.kind === 'done' ? answer.reply.result : undefined;
+      const result = answer?.kind === 'done' ? answer.result : undefined;
       if (result?.kind === 'session') wanderer.session = result.session;
       then();
     });
@@ -84,12 +79,13 @@ export class RandomKvClients {
     then: () => void,
   ): void {
     this.#ask(open.request, (answer) => {
-      if (answer?.kind === 'reply' && answer.reply.kind === 'done') {
-        this.#note(answer.reply.result);
-        return this.#close(wanderer, open, answer.reply, then);
+      if (answer?.kind === 'done') {
+        const done = answer as KvDone;
+        this.#note(done.result);
+        return this.#close(wanderer, open, done, then);
       }
-      const isUnknown = isUncertain || (answer?.kind !== 'refused' && answer?.kind !== 'reply');
-      if (answer?.kind === 'reply') wanderer.session = undefined;
+      const isUnknown = isUncertain || answer?.kind !== 'refused';
+      if (answer?.kind === 'refused' && isStateRefusal(answer.code)) wanderer.session = undefined;
       else if (this.#simulation.now < until) {
         const next = { open, until, isUncertain: isUnknown };
         return this.#later(this.#chance.between(1, 60), () => this.#try(wanderer, next, then));
@@ -157,7 +153,7 @@ export class RandomKvClients {
     return `m${this.#chance.below(KEYS)}`;
   }
 
-  #ask(request: KvRequest, heard: (answer: KvResponse | undefined) => void): void {
+  #ask(request: KvRequest, heard: (answer: StoreResponse | undefined) => void): void {
     askAnyNode(this.#simulation, { chance: this.#chance, clusterId: this.#clusterId }, request, heard);
   }
 

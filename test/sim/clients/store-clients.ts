@@ -8,7 +8,7 @@ import type { ClusterId } from '../../../src/model/ids.ts';
 import type { KvReply, KvResult, LeaseId, StoreOperation } from '../../../src/model/kv/kv.ts';
 import type { StoreResponse, StoreRequest, StoreResult } from '../../../src/model/kv/store-request.ts';
 import { Chance } from '../world/chance.ts';
-import { askAnyStore } from './kv-calls.ts';
+import { askAnyNode } from './kv-calls.ts';
 import type { KvRecord } from './kv-record.ts';
 import type { Simulation } from '../world/simulation.ts';
 import { Violation } from '../checkers/violation.ts';
@@ -159,7 +159,7 @@ export class StoreClients {
   }
 
   #ask(request: StoreRequest, heard: (answer: StoreResponse | undefined) => void): void {
-    askAnyStore(this.#simulation, { chance: this.#chance, clusterId: this.#clusterId }, request, (answer) => {
+    askAnyNode(this.#simulation, { chance: this.#chance, clusterId: this.#clusterId }, request, (answer) => {
       if (answer?.kind === 'done') this.#revision = Math.max(this.#revision, answer.revision);
       heard(answer);
     });

@@ -97,9 +97,8 @@ export class ProgressCheck {
     const process = this.#chance.pick(this.#healthy)?.process;
     const isInCluster = (process?.cluster.clusterId ?? this.#clusterId) === this.#clusterId;
     if (isInCluster)
-      process?.callKv({ kind: 'mutate', mutation, session: undefined }, (answer) => {
-        if (answer.kind === 'reply' && answer.reply.kind === 'done')
-          this.#writtenAt = Math.max(this.#writtenAt, sentAt);
+      process?.callStore({ kind: 'mutate', mutation, session: undefined }, (answer) => {
+        if (answer.kind === 'done') this.#writtenAt = Math.max(this.#writtenAt, sentAt);
       });
     simulation.at(sentAt + WRITE_EVERY_MS, () => this.#keepWriting());
   }

@@ -107,7 +107,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
       const mutation = { kind: 'put', key: utf8('k'), value: new Uint8Array(3_000), prevKv: false } as const;
       const answers: string[] = [];
       const put = (): void =>
-        leaderOf(simulation).process?.callKv({ kind: 'mutate', mutation, session: undefined }, ({ kind }) =>
+        leaderOf(simulation).process?.callStore({ kind: 'mutate', mutation, session: undefined }, ({ kind }) =>
           answers.push(kind),
         );
       simulation.network.narrowed.add(old.number);
@@ -118,7 +118,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
       const term = termOf(simulation, leaderOf(simulation));
       put();
       simulation.run(15_000);
-      if (!answers.includes('reply')) throw new Violation(`I-36: large writes ended as ${answers.join(', ')}`);
+      if (!answers.includes('done')) throw new Violation(`I-36: large writes ended as ${answers.join(', ')}`);
       if (termOf(simulation, leaderOf(simulation)) !== term) throw new Violation('I-36: there were further elections');
       simulation.network.heal();
       whole(simulation, 'all again', 20_000);

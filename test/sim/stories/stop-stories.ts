@@ -324,7 +324,7 @@ export const STOP_STORIES: readonly Scenario[] = [
       const leader = leaderOf(simulation);
       const mutation = { kind: 'put', key: utf8('key'), value: utf8('value'), prevKv: false } as const;
       const keepWriting = (): void => {
-        leader.process?.callKv({ kind: 'mutate', mutation, session: undefined }, () => undefined);
+        leader.process?.callStore({ kind: 'mutate', mutation, session: undefined }, () => undefined);
         simulation.at(simulation.now + 200, keepWriting);
       };
       keepWriting();

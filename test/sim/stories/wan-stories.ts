@@ -1,12 +1,13 @@
 /** Bulk data on slow and long links, in clusters of complete nodes with the default timing (raft.md 12.5). */
 import assert from 'node:assert/strict';
 import { utf8 } from '../../../src/base/bytes.ts';
-import type { KvResponse, KvRequest } from '../../../src/model/kv/kv.ts';
+import type { KvRequest } from '../../../src/model/kv/kv.ts';
 import type { NodeKind } from '../../../src/model/node/node-state.ts';
 import { Bandwidth } from '../world/bandwidth.ts';
 import { followerOf, form, leaderOf, type Scenario, whole } from './scenarios.ts';
 import type { Machine, Simulation } from '../world/simulation.ts';
 import { mustBecome } from '../runs/swarm.ts';
+import type { StoreResponse } from '../../../src/model/kv/store-request.ts';
 
 const MB = 1e6;
 const VALUE_BYTES = 50_000;
@@ -40,12 +41,12 @@ function putOf(key: string, bytes: number): KvRequest {
 
 /** Sends the requests concurrently, and returns the time until all have succeeded. */
 function mustServe(simulation: Simulation, via: Machine, requests: readonly KvRequest[]): number {
-  const answers: KvResponse[] = [];
-  for (const request of requests) via.process?.callKv(request, (answer) => answers.push(answer));
+  const answers: StoreResponse[] = [];
+  for (const request of requests) via.process?.callStore(request, (answer) => answers.push(answer));
   const lacking = (): string | undefined => (answers.length < requests.length ? 'some are missing' : undefined);
   const tookMs = mustBecome(simulation, 'the responses', lacking, 60_000);
   assert.deepEqual(
-    answers.filter((answer) => answer.kind !== 'reply' || answer.reply.kind !== 'done'),
+    answers.filter((answer) => answer.kind !== 'done'),
     [],
   );
   return tookMs;
@@ -74,7 +75,7 @@ function watchLosses(simulation: Simulation): string[] {
 }
 
 function startJoining(simulation: Simulation, kind: NodeKind): Machine {
-  repeat(simulation, 100, () => simulation.leader()?.process?.callKv(putOf('light', 100), () => undefined));
+  repeat(simulation, 100, () => simulation.leader()?.process?.callStore(putOf('light', 100), () => undefined));
   const machine = simulation.addMachine(kind);
   simulation.start(machine);
   return machine;
@@ -214,7 +215,7 @@ export const WAN_STORIES: readonly Scenario[] = [
       form(simulation);
       shape(simulation, { mbit: 1_000, rttMs: 40 });
       const leader = leaderOf(simulation);
-      repeat(simulation, 20, () => leader.process?.callKv(putOf('light', 100), () => undefined));
+      repeat(simulation, 20, () => leader.process?.callStore(putOf('light', 100), () => undefined));
       simulation.crash(followerOf(simulation), 'killed');
       const lacking = (): string | undefined =>
         simulation.view(leader)?.shardMap?.owners.length === 2 ? undefined : 'its shards have not moved';
@@ -229,7 +230,7 @@ export const WAN_STORIES: readonly Scenario[] = [
       shape(simulation, SLOW);
       const leader = leaderOf(simulation);
       simulation.network.narrowed.add(leader.number);
-      leader.process?.callKv(putOf('large', MB), () => undefined);
+      leader.process?.callStore(putOf('large', MB), () => undefined);
       const lacking = (): string | undefined =>
         (simulation.leader() ?? leader) === leader ? 'there is none' : undefined;
       return mustBecome(simulation, 'another leader', lacking, 6_000);

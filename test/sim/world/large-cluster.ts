@@ -201,7 +201,7 @@ export class LargeNode {
   put(key: string): void {
     const mutation = { kind: 'put', key: utf8(key), value: utf8('value'), prevKv: false } as const;
     const request = { kind: 'mutate', mutation, session: undefined } as const;
-    this.#post({ kind: 'kvRequests', requests: [{ requestId: 1 as RequestId, request }] });
+    this.#post({ kind: 'storeRequests', requests: [{ requestId: 1 as RequestId, request }] });
   }
 
   #post(input: ClusterInput): void {

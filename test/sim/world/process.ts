@@ -14,7 +14,6 @@ import type {
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import type { RequestId, ShardId, StreamId } from '../../../src/model/ids.ts';
 import type { Reader } from '../../../src/model/kv/item-list.ts';
-import type { KvResponse, KvRequest } from '../../../src/model/kv/kv.ts';
 import type { StoreResponse, StoreRequest } from '../../../src/model/kv/store-request.ts';
 import type { RecoveredLog } from '../../../src/model/cluster/log.ts';
 import type { NodeEvent } from '../../../src/model/node/node-event.ts';
@@ -89,7 +88,6 @@ export class SimulatedProcess {
   readonly #drafts: MemoryDrafts = new MemoryDrafts();
   readonly #inbox: ClusterInput[] = [];
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
-  readonly #kvWaiting: Map<RequestId, (response: KvResponse) => void> = new Map();
   readonly #storeWaiting: Map<RequestId, (response: StoreResponse) => void> = new Map();
   #held: Held[] = [];
   #heldDatagrams = 0;
@@ -166,7 +164,7 @@ export class SimulatedProcess {
   }
 
   get openRequests(): number {
-    return this.#waiting.size + this.#kvWaiting.size + this.#storeWaiting.size;
+    return this.#waiting.size + this.#storeWaiting.size;
   }
 
   nextAcceptedStream(): StreamId {
@@ -181,20 +179,13 @@ export class SimulatedProcess {
     this.post({ kind: 'request', requestId, request });
   }
 
-  /** Sends a key-value request. There is no response once the process has exited. */
-  callKv(request: KvRequest, respond: (response: KvResponse) => void, leaderWaitMs?: number): void {
-    this.#lastRequestId += 1;
-    const requestId = this.#lastRequestId as RequestId;
-    const check = this.#host.revisions.onRequest(this, request);
-    this.#kvWaiting.set(requestId, (response) => {
-      if (response.kind === 'reply' && response.reply.kind === 'done') check(response.reply.revision);
-      respond(response);
-    });
-    this.post({ kind: 'kvRequests', requests: [{ requestId, request, leaderWaitMs }] });
-  }
-
-  /** Sends an etcd client's request. There is no response once the process has exited. */
-  callStore(request: StoreRequest, respond: (response: StoreResponse) => void, reader?: Reader): void {
+  /** Sends a request to the store. There is no response once the process has exited. */
+  callStore(
+    request: StoreRequest,
+    respond: (response: StoreResponse) => void,
+    reader?: Reader,
+    leaderWaitMs?: number,
+  ): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     const check = this.#host.revisions.onRequest(this, request);
@@ -202,7 +193,7 @@ export class SimulatedProcess {
       if (response.kind === 'done') check(response.revision);
       respond(response);
     });
-    this.post({ kind: 'storeRequests', requests: [{ requestId, request, reader }] });
+    this.post({ kind: 'storeRequests', requests: [{ requestId, request, reader, leaderWaitMs }] });
   }
 
   /** Delivers an input from a socket. `onTaken` runs when the loop has received it. */
@@ -290,7 +281,6 @@ export class SimulatedProcess {
     this.#inbox.length = 0;
     this.#held.length = 0;
     this.#waiting.clear();
-    this.#kvWaiting.clear();
     this.#storeWaiting.clear();
   }
 
@@ -453,9 +443,6 @@ export class SimulatedProcess {
       case 'reply':
         this.#answer(effect.requestId, effect.outcome);
         return;
-      case 'kvResponses':
-        for (const { requestId, response } of effect.responses) this.#respondToKv(requestId, response);
-        return;
       case 'kvWatched':
         this.watches.deliver(effect.outputs);
         return;
@@ -477,16 +464,9 @@ export class SimulatedProcess {
     this.directory.submit(effect, (input) => this.receive(input));
   }
 
-  #respondToKv(requestId: RequestId, response: KvResponse): void {
-    const settle = this.#kvWaiting.get(requestId);
-    if (settle === undefined) throw new Error(`${this.name} replied to key-value request ${requestId} twice`);
-    this.#kvWaiting.delete(requestId);
-    settle(response);
-  }
-
   #respondToStore(requestId: RequestId, response: StoreResponse): void {
     const settle = this.#storeWaiting.get(requestId);
-    if (settle === undefined) throw new Error(`${this.name} replied to etcd request ${requestId} twice`);
+    if (settle === undefined) throw new Error(`${this.name} replied to store request ${requestId} twice`);
     this.#storeWaiting.delete(requestId);
     settle(response);
   }

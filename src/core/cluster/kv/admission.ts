@@ -4,12 +4,13 @@
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { Steps, Work } from '../../../base/steps.ts';
-import type { KvResponse, StoreOperation } from '../../../model/kv/kv.ts';
+import type { StoreOperation } from '../../../model/kv/kv.ts';
 import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
 import { decodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_REQUEST_BYTES_MAX, KV_RESULT_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { Kv, ResultLimits } from '../../kv/kv.ts';
 import { invalid, refused } from './pending-requests.ts';
+import type { StoreResponse } from '../../../model/kv/store-request.ts';
 
 /**
  * The fraction of the limits that is charged for a put with `ignoreValue`. Such a put takes only a few bytes in the
@@ -26,7 +27,7 @@ export function* assessWrite(
   encoded: Uint8Array,
   limits: ResultLimits,
   work: Work,
-): Steps<KvResponse | number> {
+): Steps<StoreResponse | number> {
   let item: KvItem;
   try {
     item = decodeKvItem(encoded);

@@ -1,14 +1,15 @@
 /** Decides which client writes the leader rejects while an alarm is raised. The rules are the same as in etcd. */
 import type { Alarm } from '../../../model/kv/alarm.ts';
-import type { KvResponse, StoreOperation } from '../../../model/kv/kv.ts';
+import type { StoreOperation } from '../../../model/kv/kv.ts';
 import { decodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import { invalid, type OpenRequest, refused } from './pending-requests.ts';
+import type { StoreResponse } from '../../../model/kv/store-request.ts';
 
 const KEY_AND_LEASE_WRITES: readonly KvItem['kind'][] = ['mutate', 'store', 'compact', 'grantLease', 'revokeLease'];
 
 /** Returns a refusal if an alarm prevents the write. The leader's own writes, such as lease expiry, always proceed. */
-export function refusalByAlarm(alarms: readonly Alarm[], { caller, request }: OpenRequest): KvResponse | undefined {
+export function refusalByAlarm(alarms: readonly Alarm[], { caller, request }: OpenRequest): StoreResponse | undefined {
   if (alarms.length === 0 || caller.kind === 'nobody' || request.kind !== 'item') return undefined;
   const item = decodeKvItem(request.item);
   const type = alarms.some((alarm) => alarm.type === 'CORRUPT') ? 'CORRUPT' : 'NOSPACE';

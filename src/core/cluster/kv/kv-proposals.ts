@@ -9,7 +9,7 @@ import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Steps, Work } from '../../../base/steps.ts';
 import type { LogIndex, RequestId, Term } from '../../../model/ids.ts';
-import type { KvResponse, KvReply, LeaseId } from '../../../model/kv/kv.ts';
+import type { KvReply, LeaseId } from '../../../model/kv/kv.ts';
 import type { Entry } from '../../../model/cluster/log.ts';
 import { encodeKvCommand } from '../../../wire/command/command.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, isPlainPut } from '../../../wire/kv/batch.ts';
@@ -28,6 +28,7 @@ import { type OpenRequest, type PendingRequests, refused } from './pending-reque
 import { beyondQuota } from './quota.ts';
 import { StoreSpace, type StoreSpaceContext } from './store-space.ts';
 import { type LogContents, WriteOrder } from './write-order.ts';
+import { responseFrom, type StoreResponse } from '../../../model/kv/store-request.ts';
 
 /** The maximum total size of the requests in one entry, unless a single request is larger. */
 const BATCH_BYTES = 512 * 1024;
@@ -63,7 +64,7 @@ export class KvProposals {
    */
   #waitingShare = 0;
   /** The queued request whose cost takes several turns to estimate. */
-  #assessing: { readonly open: OpenRequest; readonly steps: Steps<KvResponse | number> } | undefined;
+  #assessing: { readonly open: OpenRequest; readonly steps: Steps<StoreResponse | number> } | undefined;
   readonly #work: Work = { left: 0 };
   #hasStoreRequests = false;
   /** The batches that were proposed but not yet applied, by log index. */
@@ -198,7 +199,7 @@ export class KvProposals {
   }
 
   /** Returns the result of {@link assessWrite}, or undefined if it must continue in the next turn. */
-  #assess(open: OpenRequest): KvResponse | number | undefined {
+  #assess(open: OpenRequest): StoreResponse | number | undefined {
     const { request } = open;
     if (request.kind !== 'item' || isPlainPut(request.item)) return 0;
     const { kv } = this.#context.ownMember.replica.state;
@@ -256,7 +257,7 @@ export class KvProposals {
       if (!isOurs) this.#pending.respond(caller, unknown("another leader has replaced this request's log entry"));
       else if (rejects !== undefined && reply.kind === 'refused' && reply.code === 'INVALID')
         this.#pending.respond(caller, rejects.response);
-      else this.#pending.respond(caller, { kind: 'reply', reply });
+      else this.#pending.respond(caller, responseFrom(reply));
     }
     return batch.term === term ? batch.requests : [];
   }

@@ -22,6 +22,7 @@ import { LongReads, type LongReadsContext } from './long-reads.ts';
 import { Pace } from './pace.ts';
 import { invalid, type KvCaller, type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { hashRead, leaseKeysRead, operationRead } from './read-steps.ts';
+import { responseFrom } from '../../../model/kv/store-request.ts';
 
 /**
  * The fraction of the result limits that one turn may use. Further reads are deferred to the next turn, when the
@@ -261,7 +262,7 @@ export class KvReads {
     else if (request.kind === 'readLease' && request.withKeys && this.#long.isTurnSpent) this.#deferred.push(open);
     else if (request.kind === 'readAuth')
       this.#pending.respond(caller, {
-        kind: 'store',
+        kind: 'done',
         revision: kv.revision,
         result: { kind: 'auth', auth: kv.auth },
       });
@@ -280,7 +281,7 @@ export class KvReads {
       return this.#pending.respond(caller, { kind: 'readLocally', index: appliedIndex });
     const operation = request.kind === 'store' ? request.operation : ({ kind: 'range', ...request.query } as const);
     const reply = operation.kind === 'range' ? kv.readKey(operation, this.#limits) : undefined;
-    if (reply !== undefined) return this.#pending.respond(caller, { kind: 'reply', reply });
+    if (reply !== undefined) return this.#pending.respond(caller, responseFrom(reply));
     if (this.#long.isTurnSpent) return void this.#deferred.push(open);
     const instead = hasReplica ? ({ kind: 'readLocally', index: appliedIndex } as const) : undefined;
     this.#long.begin(operationRead(kv, caller, operation, this.#limits), now, instead);

@@ -4,32 +4,23 @@
  * two hops (raft.md 6.5). If there is no leader, a request waits until one is elected, provided that it has definitely
  * not been appended to any log.
  */
-import { InvariantError } from '../../../base/assert.ts';
-import { FunkError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
 import type { ClusterId, LogIndex, MemberId, RequestId } from '../../../model/ids.ts';
 import type { Reader } from '../../../model/kv/item-list.ts';
-import type { KvReply, KvRequest, Revision } from '../../../model/kv/kv.ts';
+import type { KvReply, Revision } from '../../../model/kv/kv.ts';
 import type { Entry } from '../../../model/cluster/log.ts';
 import type { NodeKind } from '../../../model/node/node-state.ts';
 import type { KvServiceStats } from '../../../model/node/node-stats.ts';
 import { stoppedReason } from '../../../model/cluster/stopped-cluster.ts';
-import type { StoreRequest } from '../../../model/kv/store-request.ts';
-import { errorMessage } from '../../../model/text/error-text.ts';
-import { decodeKvItem, encodeKvItem, isAuthItem, itemBytesMax } from '../../../wire/kv/batch.ts';
+import { encodeKvItem, isAuthItem, itemBytesMax } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_REQUEST_BYTES_MAX } from '../../../wire/kv/limits.ts';
-import {
-  toForwardedRequest,
-  type ForwardedKvRequest,
-  checkForwardedRequest,
-  hasLongKey,
-} from '../../../wire/kv/request.ts';
+import { type ForwardedKvRequest, hasLongKey } from '../../../wire/kv/request.ts';
 import type { KvMessage } from '../../../wire/peer/peer-message.ts';
 import type { WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';
-import type { ClusterEffect, KvCall, StoreCall } from '../messages.ts';
+import type { ClusterEffect, StoreCall } from '../messages.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import { UNLIMITED_HISTORY } from './history.ts';
@@ -48,8 +39,8 @@ import {
   type PendingRequestsContext,
   refused,
 } from './pending-requests.ts';
-import { type ForwardedStoreRequest, toForwardedStoreRequest } from './store-requests.ts';
 import { featureNumber } from '../../../model/cluster/features.ts';
+import { toForwardedRequest } from './store-requests.ts';
 
 /** The maximum number of pending requests. Additional requests are rejected as BUSY (raft.md 6.3). */
 const WAITING_MAX = 5_000;
@@ -191,40 +182,24 @@ export class KvService {
     );
   }
 
-  onRequests(requests: readonly KvCall[], now: MonotonicMs, effects: ClusterEffect[]): void {
+  onRequests(requests: readonly StoreCall[], now: MonotonicMs, effects: ClusterEffect[]): void {
     for (const { requestId, request, reader, leaderWaitMs = this.#leaderTimeoutMs } of requests) {
-      const caller: KvCaller = { kind: 'local', requestId, reader };
-      const read = readRequest(request);
-      if (typeof read === 'string') this.#pending.respondUncounted(caller, invalid(read));
-      else
-        this.#accept(
-          caller,
-          read,
-          { hops: 0, until: now + Math.min(this.#leaderTimeoutMs, leaderWaitMs) },
-          now,
-          effects,
-        );
-    }
-  }
-
-  /** Handles requests from etcd clients. */
-  onStoreRequests(requests: readonly StoreCall[], now: MonotonicMs, effects: ClusterEffect[]): void {
-    for (const { requestId, request, reader } of requests) {
+      const until = now + Math.min(this.#leaderTimeoutMs, leaderWaitMs);
       if (request.kind === 'hash') {
         this.#pending.open += 1;
-        const open = { caller: { kind: 'store', requestId, reader }, deadline: now + this.#leaderTimeoutMs } as const;
-        const hash = (at: MonotonicMs): void => this.#reads.hash(open.caller, request.revision, at);
+        const caller = { kind: 'local', requestId, reader } as const;
+        const hash = (at: MonotonicMs): void => this.#reads.hash(caller, request.revision, at);
         if (this.#context.config.kind === 'non-member') hash(now);
-        else this.#monotonic.whenCaughtUp(open, now, hash);
+        else this.#monotonic.whenCaughtUp({ caller, deadline: until }, now, hash);
         continue;
       }
-      const read = this.#readStoreRequest(request);
-      if (typeof read === 'string') this.#pending.respondUncounted({ kind: 'store', requestId }, invalid(read));
+      const read = toForwardedRequest(request, this.#leases.ttlMin, this.#context);
+      if (typeof read === 'string') this.#pending.respondUncounted({ kind: 'local', requestId }, invalid(read));
       else
         this.#accept(
-          { kind: 'store', requestId, done: read.done, reader },
+          { kind: 'local', requestId, done: read.done, reader },
           read.request,
-          { hops: 0, until: now + this.#leaderTimeoutMs },
+          { hops: 0, until },
           now,
           effects,
         );
@@ -243,14 +218,6 @@ export class KvService {
   /** On the leader, makes the store skip to `revision`. The feature `token-floor` must be enabled. */
   raiseRevision(revision: Revision, now: MonotonicMs): void {
     this.#proposals.space.propose({ kind: 'raiseRevision', revision }, now);
-  }
-
-  #readStoreRequest(request: Exclude<StoreRequest, { kind: 'hash' }>): ForwardedStoreRequest | string {
-    try {
-      return toForwardedStoreRequest(request, this.#leases.ttlMin, this.#context);
-    } catch (error) {
-      return `failed to encode the request: ${errorMessage(error)}`;
-    }
   }
 
   /** Handles a message from a peer. `role` is the role in the sender's certificate, or undefined without TLS. */
@@ -527,23 +494,6 @@ export class KvService {
     const item = encodeKvItem({ kind: 'expireSessions', term: replica.raft.term, idleMs: SESSION_IDLE_MS });
     this.#pending.open += 1;
     this.#proposals.add({ caller: { kind: 'nobody' }, request: { kind: 'item', item }, hops: HOPS_MAX, deadline: now });
-  }
-}
-
-/**
- * Converts a request to the form that is forwarded and written to the log, or returns the reason why it is invalid. A
- * request that replicas cannot decode must never reach the log, because each of them would crash on it, and again on
- * every restart.
- */
-function readRequest(request: KvRequest): ForwardedKvRequest | string {
-  try {
-    const read = toForwardedRequest(request);
-    if (read.kind !== 'item') checkForwardedRequest(read);
-    else if (read.item.length <= KV_REQUEST_BYTES_MAX) decodeKvItem(read.item);
-    return read;
-  } catch (error) {
-    if (error instanceof InvariantError) throw error;
-    return error instanceof FunkError ? error.message : `failed to decode the request: ${errorMessage(error)}`;
   }
 }
 

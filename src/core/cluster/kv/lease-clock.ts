@@ -18,12 +18,12 @@ import type { LeaseResult } from '../../../model/kv/item-list.ts';
 import type { Lease, LeaseId } from '../../../model/kv/kv.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, type LeaseCheckpoint } from '../../../wire/kv/batch.ts';
 import { LEASE_CHECKPOINTS_MAX } from '../../../wire/kv/limits.ts';
-import type { StoreOnlyResult } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest, LeaderLeaseRequest } from '../../../wire/kv/request.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { KvProposals } from './kv-proposals.ts';
 import type { OpenRequest, PendingRequests } from './pending-requests.ts';
+import type { StoreResult } from '../../../model/kv/store-request.ts';
 
 /** The maximum number of revocations in flight. They fit into one entry, and take a few milliseconds to apply. */
 const EXPIRIES_MAX = 1_000;
@@ -199,9 +199,7 @@ export class LeaseClock {
       term: this.#term,
       leases: [{ id, remainingMs: lease.ttlMs }],
     });
-    const { caller } = open;
-    const renewalCaller = caller.kind === 'nobody' || caller.kind === 'local' ? caller : { ...caller, done: renewed };
-    this.#proposals.add({ ...open, caller: renewalCaller, request: { kind: 'item', item } });
+    this.#proposals.add({ ...open, caller: { ...open.caller, done: renewed }, request: { kind: 'item', item } });
   }
 
   /** The minimum TTL of a lease, in whole seconds. */
@@ -323,11 +321,8 @@ export class LeaseClock {
     });
   }
 
-  #respond({ caller }: OpenRequest, result: StoreOnlyResult): void {
-    this.#pending.respond(caller, {
-      kind: 'store',
-      revision: this.#context.ownMember.replica.state.kv.revision,
-      result,
-    });
+  #respond({ caller }: OpenRequest, result: StoreResult): void {
+    const { revision } = this.#context.ownMember.replica.state.kv;
+    this.#pending.respond(caller, { kind: 'done', revision, result });
   }
 }

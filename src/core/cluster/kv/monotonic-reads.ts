@@ -14,6 +14,7 @@ import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import type { Replica } from '../replica/replica.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
+import { isKvResult } from '../../../model/kv/store-request.ts';
 
 /** The longest time that the response to a compaction waits for this node to apply it. */
 const COMPACTION_WAIT_MS = 1_000;
@@ -157,5 +158,5 @@ export class MonotonicReads {
 }
 
 function revisionOf(response: ForwardedResponse): Revision | undefined {
-  return response.kind === 'reply' && response.reply.kind === 'done' ? response.reply.revision : undefined;
+  return response.kind === 'done' && isKvResult(response.result) ? response.revision : undefined;
 }

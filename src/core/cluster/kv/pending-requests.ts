@@ -3,13 +3,13 @@ import { ByteWriter } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
 import { type PinnedLists, type Reader, sizeOfResult } from '../../../model/kv/item-list.ts';
-import type { KvResponse, KvRefusal, Revision } from '../../../model/kv/kv.ts';
-import type { StoreResponse, StoreResult } from '../../../model/kv/store-request.ts';
-import { type ForwardedResponse, type StoreOnlyResult, writeResponse } from '../../../wire/kv/reply.ts';
+import type { Revision } from '../../../model/kv/kv.ts';
+import type { StoreRefusal, StoreResponse, StoreResult } from '../../../model/kv/store-request.ts';
+import { type ForwardedResponse, isStateRefusal, writeResponse } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import type { NumberedResponse } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
-import type { ClusterEffect, KvOutcome, StoreOutcome } from '../messages.ts';
+import type { ClusterEffect, StoreOutcome } from '../messages.ts';
 import { KeptResponses, type LargeResponsesContext } from './large-responses.ts';
 
 /**
@@ -34,18 +34,19 @@ interface PeerResponse extends NumberedResponse {
   readonly isWrite: boolean;
 }
 
-export type KvCaller = Caller & { readonly reader?: Reader | undefined };
+export type KvCaller = Caller & {
+  readonly reader?: Reader | undefined;
+  /** If this is set, it is returned instead of the store's result when the request succeeds. */
+  readonly done?: StoreResult | undefined;
+};
 
 type Caller =
   | { readonly kind: 'local'; readonly requestId: RequestId }
-  /** An etcd client. If `done` is set, it is returned instead of the store's reply when the request succeeds. */
-  | { readonly kind: 'store'; readonly requestId: RequestId; readonly done?: StoreResult | undefined }
   /** Another node, with the ID that it assigned to the request. */
   | {
       readonly kind: 'peer';
       readonly from: MemberId;
       readonly id: number;
-      readonly done?: StoreOnlyResult;
       readonly isWrite?: boolean;
       /** Whether password hashes are removed from the users in the response. */
       readonly hidesPasswords?: boolean;
@@ -66,7 +67,7 @@ export interface OpenRequest {
   /** A forwarded stale read is retried if the response has an older revision than this. */
   readonly revisionMin?: Revision;
   /** Set on a placeholder for a write that exceeds the quota (store-space.ts). */
-  readonly rejects?: { readonly original: OpenRequest; readonly response: KvResponse };
+  readonly rejects?: { readonly original: OpenRequest; readonly response: StoreResponse };
 }
 
 export type PendingRequestsContext = Pick<BaseContext, 'router'> & LargeResponsesContext;
@@ -77,8 +78,7 @@ export class PendingRequests {
   #held: OpenRequest[] = [];
   /** The time at which the held requests are retried. */
   #retryAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  #local: KvOutcome[] = [];
-  #store: StoreOutcome[] = [];
+  #local: StoreOutcome[] = [];
   readonly #peers: Map<MemberId, PeerResponse[]> = new Map();
   /** The large responses that other nodes have yet to pull. */
   readonly kept: KeptResponses;
@@ -93,7 +93,7 @@ export class PendingRequests {
 
   /** Whether any responses are waiting to be sent. */
   get hasResponses(): boolean {
-    return this.#local.length > 0 || this.#store.length > 0 || this.#peers.size > 0;
+    return this.#local.length > 0 || this.#peers.size > 0;
   }
 
   nextDeadline(): MonotonicMs {
@@ -131,23 +131,20 @@ export class PendingRequests {
     this.respondUncounted(caller, response);
   }
 
-  respondUncounted(caller: KvCaller, response: ForwardedResponse): void {
-    if (caller.kind === 'nobody' && caller.onResponse !== undefined) return caller.onResponse(response);
-    if (response.kind === 'refused') this.counts.refused += 1;
-    else if (response.kind === 'unknown') this.counts.unknown += 1;
-    if (response.kind === 'refused' && (response.code === 'BUSY' || response.code === 'NO_LEADER'))
-      this.counts.unavailable += 1;
-    if (caller.kind === 'store') {
-      this.#store.push({ requestId: caller.requestId, response: toStoreResponse(response, caller.done) });
-    } else if (caller.kind === 'local') {
-      this.#local.push({ requestId: caller.requestId, response: toKvResponse(response) });
+  respondUncounted(caller: KvCaller, reply: ForwardedResponse): void {
+    if (caller.kind === 'nobody' && caller.onResponse !== undefined) return caller.onResponse(reply);
+    if (reply.kind === 'refused' && !isStateRefusal(reply.code)) this.counts.refused += 1;
+    else if (reply.kind === 'unknown' && reply.isCommitted !== true) this.counts.unknown += 1;
+    if (reply.kind === 'refused' && (reply.code === 'BUSY' || reply.code === 'NO_LEADER')) this.counts.unavailable += 1;
+    const response = reply.kind === 'done' && caller.done !== undefined ? { ...reply, result: caller.done } : reply;
+    if (caller.kind === 'local') {
+      this.#local.push({
+        requestId: caller.requestId,
+        response: response.kind === 'readLocally' ? MISMATCH : response,
+      });
     } else if (caller.kind === 'peer') {
       const given = caller.hidesPasswords === true ? withoutPasswords(response) : response;
-      const forwarded = {
-        id: caller.id,
-        isWrite: caller.isWrite === true,
-        response: caller.done === undefined ? given : withStoreResult(given, caller.done),
-      };
+      const forwarded = { id: caller.id, isWrite: caller.isWrite === true, response: given };
       const responses = this.#peers.get(caller.from);
       if (responses === undefined) this.#peers.set(caller.from, [forwarded]);
       else responses.push(forwarded);
@@ -157,12 +154,8 @@ export class PendingRequests {
   /** Sends the responses at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#local.length > 0) {
-      effects.push({ kind: 'kvResponses', responses: this.#local });
+      effects.push({ kind: 'storeResponses', responses: this.#local });
       this.#local = [];
-    }
-    if (this.#store.length > 0) {
-      effects.push({ kind: 'storeResponses', responses: this.#store });
-      this.#store = [];
     }
     if (this.#peers.size === 0) return;
     for (const [peer, responses] of this.#peers) this.#flushTo(peer, responses, now, effects);
@@ -203,57 +196,36 @@ export class PendingRequests {
 }
 
 export function listsOf(response: ForwardedResponse): PinnedLists | undefined {
-  return response.kind === 'reply' && response.reply.kind === 'done' ? response.reply.lists : undefined;
+  return response.kind === 'done' ? response.lists : undefined;
 }
 
-function whenOutOfSpace(isWrite: boolean): KvResponse {
+function whenOutOfSpace(isWrite: boolean): StoreResponse {
   const why = 'too many large responses are being sent between nodes';
   return isWrite ? committedWithoutResult(why) : refused('BUSY', why);
 }
 
 function withoutPasswords(response: ForwardedResponse): ForwardedResponse {
-  if (response.kind !== 'store' || response.result.kind !== 'auth') return response;
+  if (response.kind !== 'done' || response.result.kind !== 'auth') return response;
   const { auth } = response.result;
   const users = auth.users.map((user) => ({ ...user, passwordHash: '' }));
   return { ...response, result: { kind: 'auth', auth: { ...auth, users } } };
 }
 
-export function refused(code: KvRefusal, reason: string): KvResponse {
+export function refused(code: StoreRefusal, reason: string): StoreResponse {
   return { kind: 'refused', code, reason };
 }
 
-export function invalid(reason: string): KvResponse {
-  return { kind: 'reply', reply: { kind: 'refused', code: 'INVALID', reason } };
+export function invalid(reason: string): StoreResponse {
+  return refused('INVALID', reason);
 }
 
 /** Returns the response to a write that took effect, but whose result cannot reach the caller. */
-export function committedWithoutResult(why: string): KvResponse {
-  return { kind: 'reply', reply: { kind: 'refused', code: 'REPLY_GONE', reason: `the request took effect; ${why}` } };
-}
-
-function toKvResponse(response: ForwardedResponse): KvResponse {
-  return response.kind === 'store' || response.kind === 'readLocally' ? MISMATCH : response;
-}
-
-function toStoreResponse(response: ForwardedResponse, done: StoreResult | undefined): StoreResponse {
-  if (response.kind === 'store') return { kind: 'done', revision: response.revision, result: response.result };
-  if (response.kind !== 'reply') return response.kind === 'readLocally' ? MISMATCH : response;
-  const { reply } = response;
-  if (reply.kind === 'done')
-    return done === undefined ? reply : { kind: 'done', revision: reply.revision, result: done };
-  if (reply.code === 'REPLY_GONE') return { kind: 'unknown', reason: reply.reason, isCommitted: true };
-  // Session-related refusals occur only for requests that belong to a session.
-  return reply as Extract<StoreResponse, { kind: 'refused' }>;
-}
-
-function withStoreResult(response: ForwardedResponse, result: StoreOnlyResult): ForwardedResponse {
-  const isDone = response.kind === 'reply' && response.reply.kind === 'done';
-  return isDone ? { kind: 'store', revision: response.reply.revision, result } : response;
+export function committedWithoutResult(why: string): StoreResponse {
+  return { kind: 'unknown', reason: `the request took effect; ${why}`, isCommitted: true };
 }
 
 function resultIn(response: ForwardedResponse): StoreResult | undefined {
-  if (response.kind === 'store') return response.result;
-  return response.kind === 'reply' && response.reply.kind === 'done' ? response.reply.result : undefined;
+  return response.kind === 'done' ? response.result : undefined;
 }
 
 /**

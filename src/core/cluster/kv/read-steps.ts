@@ -7,6 +7,7 @@ import { isResultLimitText } from '../../../wire/kv/store-errors.ts';
 import type { Kv, ResultLimits } from '../../kv/kv.ts';
 import type { LongRead } from './long-reads.ts';
 import { invalid, type KvCaller, refused } from './pending-requests.ts';
+import { responseFrom } from '../../../model/kv/store-request.ts';
 
 /** A result up to this size is sent to another node in one message. */
 const FORWARDED_RESULT_BYTES: number = 512 * 1024;
@@ -29,7 +30,7 @@ export function hashRead(kv: Kv, caller: KvCaller, revision: Revision): LongRead
   function* steps(): Steps<ForwardedResponse> {
     const hash = yield* read.hash(revision);
     if (typeof hash === 'string') return invalid(hash);
-    return { kind: 'store', revision: read.revision, result: { kind: 'hash', hash, compacted: read.compacted } };
+    return { kind: 'done', revision: read.revision, result: { kind: 'hash', hash, compacted: read.compacted } };
   }
   return { caller, read, steps: steps() };
 }
@@ -40,12 +41,12 @@ export function leaseKeysRead(kv: Kv, caller: KvCaller, lease: LeaseResult): Lon
   function* steps(): Steps<ForwardedResponse> {
     const keys = yield* read.leaseKeys(lease.id);
     const result = Array.isArray(keys) ? { ...lease, keys } : withLazyArray({ ...lease }, 'keys', keys);
-    return { kind: 'store', revision: read.revision, result };
+    return { kind: 'done', revision: read.revision, result };
   }
   return { caller, read, steps: steps() };
 }
 
 function toResponse(reply: KvReply): ForwardedResponse {
   const isTooLarge = reply.kind === 'refused' && isResultLimitText(reply.reason);
-  return isTooLarge ? refused('TOO_LARGE', reply.reason) : { kind: 'reply', reply };
+  return isTooLarge ? refused('TOO_LARGE', reply.reason) : responseFrom(reply);
 }

@@ -1,19 +1,21 @@
-/** Converts requests from etcd clients to the form that is forwarded between nodes and written to the log. */
+/** Converts requests to the form that is forwarded between nodes and written to the log. */
 import { unreachable } from '../../../base/assert.ts';
 import type { BytePool } from '../../../base/byte-pool.ts';
 import type { Random } from '../../../base/random.ts';
 import { type LeaseId, NO_LEASE, type Revision } from '../../../model/kv/kv.ts';
 import type { StoreRequest, StoreResult } from '../../../model/kv/store-request.ts';
 import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
-import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
+import { decodeKvItem, encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { leaseOfWords } from '../../../wire/kv/lease.ts';
-import { KV_TXN_PARTS_MAX, LEASE_SECONDS_MAX } from '../../../wire/kv/limits.ts';
-import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
+import { KV_REQUEST_BYTES_MAX, KV_TXN_PARTS_MAX, LEASE_SECONDS_MAX } from '../../../wire/kv/limits.ts';
+import { checkForwardedRequest, checkWriteCount, type ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import { isReadOnly, markIfLarge, validateStoreRequest } from '../../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import type { BaseContext } from '../base-context.ts';
+import { DecodeError } from '../../../base/errors.ts';
+import { errorMessage } from '../../../model/text/error-text.ts';
 
-export interface ForwardedStoreRequest {
+interface ForwardedStoreRequest {
   readonly request: ForwardedKvRequest;
   /**
    * The result to return to the client once the request has been applied. If undefined, the store's reply is returned.
@@ -24,15 +26,41 @@ export interface ForwardedStoreRequest {
 const DONE: StoreResult = { kind: 'done' };
 
 /**
- * Converts a request, or returns etcd's error message if it is invalid. Throws if the request contains something that
- * no etcd client could send.
+ * Converts a request, or returns the reason why it is invalid. A request that replicas cannot decode must never reach
+ * the log, because each of them would crash on it, and again on every restart.
  */
-export function toForwardedStoreRequest(
+export function toForwardedRequest(
+  request: Exclude<StoreRequest, { kind: 'hash' }>,
+  ttlMin: number,
+  context: Pick<BaseContext, 'random' | 'pool' | 'config'>,
+): ForwardedStoreRequest | string {
+  try {
+    return convert(request, ttlMin, context);
+  } catch (error) {
+    return error instanceof DecodeError ? error.message : `failed to encode the request: ${errorMessage(error)}`;
+  }
+}
+
+function convert(
   request: Exclude<StoreRequest, { kind: 'hash' }>,
   ttlMin: number,
   { random, pool, config }: Pick<BaseContext, 'random' | 'pool' | 'config'>,
 ): ForwardedStoreRequest | string {
   switch (request.kind) {
+    case 'mutate': {
+      const item = encodeKvItem(request, pool);
+      // A larger item is rejected for its size.
+      if (item.length <= KV_REQUEST_BYTES_MAX) decodeKvItem(item);
+      const after = request.session?.after ?? [];
+      checkWriteCount(after.length);
+      return { request: after.length === 0 ? { kind: 'item', item } : { kind: 'item', item, after } };
+    }
+    case 'read':
+      checkForwardedRequest(request);
+      return { request };
+    case 'openSession':
+    case 'closeSession':
+      return { request: toItemRequest(request) };
     case 'store': {
       const { txnPartsMax = KV_TXN_PARTS_MAX } = config;
       const problem = validateStoreRequest(request.operation, txnPartsMax);

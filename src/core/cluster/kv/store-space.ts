@@ -4,7 +4,7 @@
  */
 import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { type KvResponse, sizeLimitReason } from '../../../model/kv/kv.ts';
+import { sizeLimitReason } from '../../../model/kv/kv.ts';
 import { decodeKvItem, encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { BaseContext } from '../base-context.ts';
@@ -17,6 +17,7 @@ import { CompactionSchedule, UNLIMITED_HISTORY } from './history.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { maxGrowthBy } from './quota.ts';
 import { RESERVE_BYTES_MAX, reserveBytes } from './reserve.ts';
+import type { StoreResponse } from '../../../model/kv/store-request.ts';
 
 /** The interval at which the memory limits of the other nodes are checked. */
 const REVIEW_MS = 1_000;
@@ -88,8 +89,9 @@ export class StoreSpace {
       );
       return undefined;
     }
-    const item = response.kind === 'reply' && request.kind === 'item' ? decodeKvItem(request.item) : undefined;
-    if (response.kind !== 'reply' || item?.kind !== 'mutate' || item.session === undefined) {
+    const isFull = response.kind === 'refused' && response.code === 'NO_SPACE';
+    const item = isFull && request.kind === 'item' ? decodeKvItem(request.item) : undefined;
+    if (item?.kind !== 'mutate' || item.session === undefined) {
       this.#pending.respond(open.caller, response);
       return undefined;
     }
@@ -100,14 +102,14 @@ export class StoreSpace {
     return { ...open, request: placeholder, rejects: { original: open, response } };
   }
 
-  #refusal(): KvResponse {
+  #refusal(): StoreResponse {
     const quota = this.#quotaBytes;
     const reached = `have reached the quota of ${quota} bytes: delete some keys`;
     if (this.chargedHistoryBytes !== undefined)
       return refused('STORAGE_FULL', `keys, values and their history ${reached}, and compact the history`);
     // These two quotas are the store's size limits, which have their own error code.
     return quota === KV_BYTES_MAX || quota === QUOTA_BYTES_MAX
-      ? { kind: 'reply', reply: { kind: 'refused', code: 'NO_SPACE', reason: sizeLimitReason(quota) } }
+      ? refused('NO_SPACE', sizeLimitReason(quota))
       : refused('STORAGE_FULL', `keys and values ${reached}`);
   }
 

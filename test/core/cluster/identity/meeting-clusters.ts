@@ -4,12 +4,13 @@ import { utf8 } from '../../../../src/base/bytes.ts';
 import { copyOfLog, forcedState, logOfCopy } from '../../../../src/core/cluster/cluster.ts';
 import type { ClusterId, ShardId, DataId } from '../../../../src/model/ids.ts';
 import { memberId } from '../../../../src/model/ids.ts';
-import type { KvConsistency, KvResponse, KvRequest } from '../../../../src/model/kv/kv.ts';
+import type { KvConsistency, KvRequest } from '../../../../src/model/kv/kv.ts';
 import { EMPTY_CONFIGURATION, type RecoveredLog } from '../../../../src/model/cluster/log.ts';
 import { quietOptions } from '../../../sim/runs/options.ts';
 import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
 import { mustBecome } from '../../../sim/runs/swarm.ts';
 import { Trace } from '../../../sim/world/trace.ts';
+import type { StoreResponse } from '../../../../src/model/kv/store-request.ts';
 
 export const SHARDS = 48;
 export const FORCED = 'FFFFFFFFFFFFFFFFFFFFFA' as ClusterId;
@@ -22,9 +23,9 @@ export function partitionMachines(simulation: Simulation, one: readonly Machine[
     }
 }
 
-export function ask(simulation: Simulation, machine: Machine, request: KvRequest): KvResponse {
-  let told: KvResponse | undefined;
-  machine.process?.callKv(request, (answer) => {
+export function ask(simulation: Simulation, machine: Machine, request: KvRequest): StoreResponse {
+  let told: StoreResponse | undefined;
+  machine.process?.callStore(request, (answer) => {
     told = answer;
   });
   simulation.runUntil(() => told !== undefined, 10_000);
@@ -32,7 +33,7 @@ export function ask(simulation: Simulation, machine: Machine, request: KvRequest
   return told;
 }
 
-export function put(simulation: Simulation, machine: Machine, key: string): KvResponse {
+export function put(simulation: Simulation, machine: Machine, key: string): StoreResponse {
   const mutation = { kind: 'put', key: utf8(key), value: utf8('1'), prevKv: false } as const;
   return ask(simulation, machine, { kind: 'mutate', mutation, session: undefined });
 }
@@ -45,9 +46,8 @@ export function read(
 ): number {
   const query = { key: utf8(key), rangeEnd: new Uint8Array(0), limit: 0, keysOnly: false, countOnly: false };
   const answer = ask(simulation, machine, { kind: 'read', query, consistency });
-  assert.equal(answer.kind, 'reply');
-  const { reply } = answer as Extract<KvResponse, { kind: 'reply' }>;
-  return reply.kind === 'done' && reply.result.kind === 'range' ? reply.result.count : -1;
+  assert(answer.kind === 'done' && answer.result.kind === 'range');
+  return answer.result.count;
 }
 
 /** Returns the nodes in either cluster that currently serve the shard. */
@@ -113,7 +113,7 @@ export function twoClusters(
       return view?.state === 'Operational' && view.configuration.voters.length === group.length;
     });
   mustBecome(simulation, 'creation', () => (groups.every(isFormed) ? undefined : 'not yet'), 90_000);
-  if (hasKeys) for (const [group] of groups) assert.equal(put(simulation, group as Machine, 'k').kind, 'reply');
+  if (hasKeys) for (const [group] of groups) assert.equal(put(simulation, group as Machine, 'k').kind, 'done');
   return [simulation, ours, theirs];
 }
 

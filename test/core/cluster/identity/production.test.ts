@@ -81,7 +81,7 @@ describe('a restored copy', () => {
       for (const machine of copy) simulation.crash(machine, 'poweredOff');
       simulation.run(45_000);
       assert.equal(ignored(first), undefined);
-      assert.equal(put(simulation, running, 'later').kind, 'reply');
+      assert.equal(put(simulation, running, 'later').kind, 'done');
     });
 
   it("is followed by running non-voters if it has the voters' addresses", () => {

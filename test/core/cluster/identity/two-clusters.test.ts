@@ -167,7 +167,7 @@ describe('lost machines that return after a new cluster was forced', () => {
     const all = Array.from({ length: 3 }, () => simulation.addMachine('voter'));
     for (const machine of all) simulation.start(machine);
     mustBecome(simulation, 'creation', () => missing(simulation) ?? missingVoters(simulation), 60_000);
-    if (hasKey) assert.equal(put(simulation, all[0] as Machine, 'k').kind, 'reply');
+    if (hasKey) assert.equal(put(simulation, all[0] as Machine, 'k').kind, 'done');
     for (const machine of all) simulation.crash(machine, 'killed');
     const [survivor, ...lost] = all as [Machine, ...Machine[]];
     forceNewCluster(survivor);

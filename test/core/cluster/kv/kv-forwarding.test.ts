@@ -33,7 +33,7 @@ function recordingContext(): { readonly context: ReturnType<typeof fakeContext>;
 
 function deleted(value: Uint8Array): ForwardedResponse {
   const prevs = [{ key: utf8('a'), value, createRevision: 2, modRevision: 2, version: 1 }];
-  return { kind: 'reply', reply: { kind: 'done', revision: 3, result: { kind: 'delete', deleted: 1, prevs } } };
+  return { kind: 'done', revision: 3, result: { kind: 'delete', deleted: 1, prevs } };
 }
 
 describe('a forwarding node', () => {
@@ -64,7 +64,8 @@ describe('a forwarding node', () => {
     const answers: ForwardedResponse[] = [
       { kind: 'refused', code: 'BUSY', reason },
       { kind: 'unknown', reason },
-      { kind: 'reply', reply: { kind: 'refused', code: 'INVALID', reason } },
+      { kind: 'unknown', reason, isCommitted: true },
+      { kind: 'refused', code: 'INVALID', reason },
     ];
     for (const response of answers) {
       const out = new ByteWriter(16);
@@ -101,8 +102,8 @@ describe('a response that is pulled', () => {
     pulled.add(PEER, { id: 1, done: (response) => received.push(response) }, 0, []);
     deliver();
     const [response] = received;
-    assert(response?.kind === 'reply' && response.reply.kind === 'done' && response.reply.result.kind === 'delete');
-    assert(value.equals(response.reply.result.prevs[0]?.value ?? new Uint8Array()));
+    assert(response?.kind === 'done' && response.result.kind === 'delete');
+    assert(value.equals(response.result.prevs[0]?.value ?? new Uint8Array()));
     assert.equal(kept.hasAnyFor(PEER), false);
   });
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import type { KvResponse, KvConsistency, KvRequest, SessionMark } from '../../../../src/model/kv/kv.ts';
+import type { KvConsistency, KvRequest, SessionMark } from '../../../../src/model/kv/kv.ts';
 import { encodeKvItem } from '../../../../src/wire/kv/batch.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../../../src/wire/kv/limits.ts';
 import { decodePeerFrame, encodePeerFrame, type PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
@@ -11,6 +11,7 @@ import { quietOptions } from '../../../sim/runs/options.ts';
 import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
 import { mustBecome } from '../../../sim/runs/swarm.ts';
 import { Trace } from '../../../sim/world/trace.ts';
+import type { StoreResponse } from '../../../../src/model/kv/store-request.ts';
 
 function cluster(seed: number, { nonVoters = 0 } = {}): Simulation {
   const simulation = new Simulation(quietOptions(seed, { voters: 3, nonVoters }), new Trace());
@@ -36,27 +37,23 @@ function get(key: string, consistency: KvConsistency = 'linearizable'): KvReques
   return { kind: 'read', query, consistency };
 }
 
-function ask(simulation: Simulation, machine: Machine, request: KvRequest, withinMs = 10_000): KvResponse {
-  let answer: KvResponse | undefined;
-  machine.process?.callKv(request, (heard) => {
+function ask(simulation: Simulation, machine: Machine, request: KvRequest, withinMs = 10_000): StoreResponse {
+  let answer: StoreResponse | undefined;
+  machine.process?.callStore(request, (heard) => {
     answer = heard;
   });
   mustBecome(simulation, 'an answer', () => (answer === undefined ? 'nothing was heard' : undefined), withinMs);
-  return answer as unknown as KvResponse;
+  return answer as unknown as StoreResponse;
 }
 
-function valueIn(answer: KvResponse): string | undefined {
-  assert(
-    answer.kind === 'reply' && answer.reply.kind === 'done' && answer.reply.result.kind === 'range',
-    JSON.stringify(answer),
-  );
-  const [kv] = answer.reply.result.kvs;
+function valueIn(answer: StoreResponse): string | undefined {
+  assert(answer.kind === 'done' && answer.result.kind === 'range', JSON.stringify(answer));
+  const [kv] = answer.result.kvs;
   return kv === undefined ? undefined : Buffer.from(kv.value).toString();
 }
 
-function verdict(answer: KvResponse): string {
-  if (answer.kind === 'reply') return answer.reply.kind === 'done' ? 'done' : answer.reply.code;
-  return answer.kind === 'refused' ? answer.code : 'unknown';
+function verdict(answer: StoreResponse): string {
+  return answer.kind === 'refused' ? answer.code : answer.kind;
 }
 
 const leaderOf = (simulation: Simulation): Machine => {
@@ -74,7 +71,7 @@ describe('key-value requests', () => {
     mustBecome(simulation, 'gossip', () => (machines.every(hasOthers) ? undefined : 'somebody is alone'), 10_000);
     let answered = 0;
     for (const machine of machines)
-      machine.process?.callKv(get('a'), () => {
+      machine.process?.callStore(get('a'), () => {
         answered += 1;
       });
     mustBecome(simulation, 'being whole', () => missing(simulation), 60_000);
@@ -88,8 +85,8 @@ describe('key-value requests', () => {
     for (const [at, machine] of simulation.machines.entries()) {
       const answer = ask(simulation, machine, put('a', `${at}`));
       revision += 1;
-      assert(answer.kind === 'reply' && answer.reply.kind === 'done');
-      assert.equal(answer.reply.revision, revision);
+      assert(answer.kind === 'done');
+      assert.equal(answer.revision, revision);
       for (const other of simulation.machines) assert.equal(valueIn(ask(simulation, other, get('a'))), `${at}`);
     }
     simulation.run(500);
@@ -103,8 +100,8 @@ describe('key-value requests', () => {
     const before = leader.process?.cluster.stats();
     let answers = 0;
     for (let i = 0; i < 50; i++) {
-      leader.process?.callKv(put(`k${i}`, 'v'), () => answers++);
-      leader.process?.callKv(get(`k${i}`), () => answers++);
+      leader.process?.callStore(put(`k${i}`, 'v'), () => answers++);
+      leader.process?.callStore(get(`k${i}`), () => answers++);
     }
     mustBecome(simulation, 'answers', () => (answers === 100 ? undefined : `${answers}`), 5_000);
     const after = leader.process?.cluster.stats();
@@ -153,12 +150,12 @@ describe('key-value requests', () => {
       const askedAt = simulation.now;
       const heard: string[] = [];
       for (const waitMs of [300, 1_600, 3_000]) {
-        const onResponse = (answer: KvResponse): void => {
+        const onResponse = (answer: StoreResponse): void => {
           heard.push(`${waitMs}: ${verdict(answer)}`);
           const tookMs = simulation.now - askedAt;
           assert(tookMs <= waitMs + 100, `${waitMs} ms took ${tookMs} ms, ${sinceMs} ms after the majority was lost`);
         };
-        left.process?.callKv(get('a'), onResponse, waitMs);
+        left.process?.callStore(get('a'), onResponse, undefined, waitMs);
       }
       simulation.run(4_000);
       assert.deepEqual(heard, ['300: NO_LEADER', '1600: NO_LEADER', '3000: NO_LEADER']);
@@ -171,7 +168,7 @@ describe('key-value requests', () => {
     const others = simulation.machines.filter((machine) => machine !== leader);
     for (const other of others) simulation.crash(other, 'poweredOff');
     const answers: string[] = [];
-    for (let i = 0; i < 5; i++) leader.process?.callKv(put('a', `${i}`), (answer) => answers.push(verdict(answer)));
+    for (let i = 0; i < 5; i++) leader.process?.callStore(put('a', `${i}`), (answer) => answers.push(verdict(answer)));
     mustBecome(simulation, 'answers', () => (answers.length === 5 ? undefined : 'some lack'), 10_000);
     assert.deepEqual(
       answers,
@@ -195,7 +192,7 @@ describe('key-value requests', () => {
     assert.equal(verdict(ask(simulation, leader, put('a', 'x'.repeat(KV_REQUEST_BYTES_MAX)))), 'TOO_LARGE');
     const counts = new Map<string, number>();
     for (let i = 0; i < 6_000; i++)
-      leader.process?.callKv(put('a', `${i}`), (answer) =>
+      leader.process?.callStore(put('a', `${i}`), (answer) =>
         counts.set(verdict(answer), (counts.get(verdict(answer)) ?? 0) + 1),
       );
     const total = (): number => [...counts.values()].reduce((sum, count) => sum + count, 0);
@@ -209,13 +206,13 @@ describe('key-value requests', () => {
   it('I-23: take effect only once within a session, regardless of which node receives them', () => {
     const simulation = cluster(17, { nonVoters: 1 });
     const opened = ask(simulation, simulation.machines[3] as Machine, { kind: 'openSession' });
-    assert(opened.kind === 'reply' && opened.reply.kind === 'done' && opened.reply.result.kind === 'session');
-    const { session } = opened.reply.result;
+    assert(opened.kind === 'done' && opened.result.kind === 'session');
+    const { session } = opened.result;
     for (const machine of simulation.machines)
       assert.equal(verdict(ask(simulation, machine, put('a', '1', { session, seq: 1, ackedBelow: 1 }))), 'done');
     const answer = ask(simulation, simulation.machines[0] as Machine, get('a'));
-    assert(answer.kind === 'reply' && answer.reply.kind === 'done' && answer.reply.result.kind === 'range');
-    assert.equal(answer.reply.result.kvs[0]?.version, 1);
+    assert(answer.kind === 'done' && answer.result.kind === 'range');
+    assert.equal(answer.result.kvs[0]?.version, 1);
     // Sessions survive a restart of all nodes, so the same holds afterwards.
     for (const machine of simulation.machines) simulation.crash(machine, 'killed');
     simulation.run(1_000);

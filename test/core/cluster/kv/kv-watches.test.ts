@@ -29,8 +29,8 @@ function put(simulation: Simulation, key: string): void {
   const mutation = { kind: 'put', key: utf8(key), value: utf8(key), prevKv: false } as const;
   const request: KvRequest = { kind: 'mutate', mutation, session: undefined };
   let isDone = false;
-  simulation.leader()?.process?.callKv(request, ({ kind }) => {
-    isDone = kind === 'reply';
+  simulation.leader()?.process?.callStore(request, ({ kind }) => {
+    isDone = kind === 'done';
   });
   mustBecome(simulation, 'a write', () => (isDone ? undefined : 'no answer'), 5_000);
 }

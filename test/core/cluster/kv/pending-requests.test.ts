@@ -15,7 +15,7 @@ it('a node without a replica receives the list of users without their passwords'
   const pending = new PendingRequests(fakeContext({ router }));
   const store = new Auth();
   store.apply({ kind: 'addUser', user: 'ann', passwordHash: '$scrypt$secret' });
-  const answer = { kind: 'store', revision: 1, result: { kind: 'auth', auth: store.view } } as const;
+  const answer = { kind: 'done', revision: 1, result: { kind: 'auth', auth: store.view } } as const;
   for (const hidesPasswords of [true, false])
     pending.respondUncounted(
       { kind: 'peer', from: `n${Number(hidesPasswords)}` as MemberId, id: 1, hidesPasswords },

@@ -6,13 +6,14 @@ import * as fc from 'fast-check';
 import { withTimeLimit } from '../../../../src/api/abortable.ts';
 import { OutcomeUnknownError } from '../../../../src/api/handle-errors.ts';
 import { type KvSend, KvClient } from '../../../../src/api/kv/kv-client.ts';
-import { doneOrError } from '../../../../src/api/kv/kv-errors.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import type { KvResponse, KvRequest, WriteId } from '../../../../src/model/kv/kv.ts';
+import type { KvRequest, WriteId } from '../../../../src/model/kv/kv.ts';
 import type { Timer, Timers } from '../../../../src/model/ports/timers.ts';
 import { budget, TEST_SEED } from '../../../budget.ts';
 import type { Machine, Simulation } from '../../../sim/world/simulation.ts';
 import { cluster, leaderOf } from './kv-calls.ts';
+import type { StoreResponse } from '../../../../src/model/kv/store-request.ts';
+import { type KvDone, storeError } from '../../../../src/api/kv/kv-errors.ts';
 
 const STEP_MS = 5;
 
@@ -41,13 +42,15 @@ class Link implements Timers {
       assert.ok(uploadMs < timeoutMs, 'the attempt times out behind earlier uploads');
       await this.sleep(uploadMs + roundTripMs / 2 + (typeof fate === 'number' ? fate : 0));
       if (fate === 'request lost') throw new OutcomeUnknownError(fate);
-      const response = new Promise<KvResponse>((resolve) => machine.process?.callKv(request, resolve, leaderWaitMs));
+      const response = new Promise<StoreResponse>((resolve) =>
+        machine.process?.callStore(request, resolve, undefined, leaderWaitMs),
+      );
       const timedOut = (): Error => new OutcomeUnknownError('no response');
-      const done = doneOrError(await withTimeLimit(response, timeoutMs, timedOut, signal, this));
+      const done = await withTimeLimit(response, timeoutMs, timedOut, signal, this);
       await this.sleep(roundTripMs / 2);
       if (fate === 'response lost') throw new OutcomeUnknownError(fate);
-      if (done instanceof Error) throw done;
-      return done;
+      if (done.kind !== 'done') throw storeError(done);
+      return done as KvDone;
     };
     this.client = new KvClient(
       ask,
@@ -214,9 +217,8 @@ it('the leader rejects a write whose earlier write is missing, or has lost its s
   const together = (...requests: KvRequest[]): (string | number)[] => {
     const outcomes: (string | number)[] = [];
     for (const [at, request] of requests.entries())
-      leaderOf(simulation).process?.callKv(request, (answer) => {
-        const done = doneOrError(answer);
-        if (done instanceof Error) outcomes[at] = done.constructor.name;
+      leaderOf(simulation).process?.callStore(request, (done) => {
+        if (done.kind !== 'done') outcomes[at] = storeError(done).constructor.name;
         else outcomes[at] = done.result.kind === 'session' ? done.result.session : 'done';
       });
     simulation.run(500);

@@ -103,8 +103,8 @@ it('large results decode to the same funk.v1.Kv messages', () => {
 
 it('large results reach another node or thread unchanged', () => {
   const answers = [
-    ...[RANGE, NESTED].map((result) => ({ kind: 'reply', reply: { kind: 'done', revision: 9, result } }) as const),
-    { kind: 'store', revision: 9, result: { kind: 'leases', ids: LEASES } } as const,
+    ...[RANGE, NESTED].map((result) => ({ kind: 'done', revision: 9, result }) as const),
+    { kind: 'done', revision: 9, result: { kind: 'leases', ids: LEASES } } as const,
   ];
   for (const answer of answers) {
     const assembler = new ResponseAssembler();
