@@ -479,7 +479,7 @@ export class Cluster {
         replica.onEtcd(input.response, now, effects);
         return;
       case 'kvWatches':
-        ownMember.watches.onChanges(input.changes, now);
+        ownMember.watches.onChanges(input.changes, now, effects);
         return;
       case 'storeRequests':
         kv.onRequests(input.requests, now, effects);

@@ -33,7 +33,7 @@ const REMOVAL_TIMEOUTS = 4;
 
 /**
  * The maximum delay before peers are notified of a new commit index. Every append also carries the index, so the notice
- * waits while clients are writing in quick succession.
+ * waits while clients are writing in quick succession, except for a peer whose own clients are waiting for it.
  */
 export const COMMIT_NOTICE_MS = 3;
 
@@ -280,6 +280,11 @@ export class Leadership {
     if (peer !== undefined) this.#stall.onReceiving(peer);
   }
 
+  onWaiting(member: MemberId, until: MonotonicMs): void {
+    const peer = this.#byId.get(member);
+    if (peer !== undefined) peer.waitingUntil = until;
+  }
+
   onUnreachable(member: MemberId): void {
     const peer = this.#byId.get(member);
     if (peer?.state.kind === 'replicate') peer.becomeProbe();
@@ -351,7 +356,7 @@ export class Leadership {
       const until = mayBatch ? batchDeadline(state, peer) : now;
       if (until > now) this.#batchedUntil = Math.min(this.#batchedUntil, until);
       else {
-        replicateTo(state, this, peer, isNoticeDue);
+        replicateTo(state, this, peer, isNoticeDue || now < peer.waitingUntil);
         isNoticeOwed ||= lacksCommit(state, peer);
       }
     }

@@ -57,6 +57,8 @@ export type RaftInput =
   | { readonly kind: 'peerUnreachable'; readonly peer: MemberId }
   /** The transport has delivered more of a large amount of data to a peer. This is also only a hint. */
   | { readonly kind: 'peerReceiving'; readonly peer: MemberId }
+  /** A client of this peer is waiting for new entries, so they are not delayed until `until` (raft.md 5.4). */
+  | { readonly kind: 'peerWaiting'; readonly peer: MemberId; readonly until: number }
   | { readonly kind: 'snapshotStatus'; readonly peer: MemberId; readonly ok: boolean }
   /**
    * Reports the p99 event loop delay over the last 10 s, which this node uses to extend its election timeout (raft.md

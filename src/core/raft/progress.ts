@@ -55,6 +55,8 @@ export class Progress {
   echoedRound = 0;
   /** Whether the last commit was made without this peer's acknowledgement. */
   missedLastCommit = false;
+  /** The time until which the peer's clients are taken to be waiting for new entries. */
+  waitingUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The time at which entries were last sent. */
   sentAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** How long the peer took to store and acknowledge the latest entries that it has acknowledged. */

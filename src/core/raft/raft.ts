@@ -321,6 +321,9 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
       case 'peerReceiving':
         if (role.kind === 'leader') role.onReceiving(input.peer);
         return;
+      case 'peerWaiting':
+        if (role.kind === 'leader') role.onWaiting(input.peer, input.until);
+        return;
       case 'snapshotStatus':
         if (role.kind === 'leader') role.onSnapshotStatus(input.peer, input.ok);
         return;

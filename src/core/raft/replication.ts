@@ -20,13 +20,14 @@ const PROBE_BYTES_MAX = 16 * 1024;
 /**
  * Returns the time until which entries for this peer are batched. If that time has already passed, they are sent
  * immediately. When entries arrive in quick succession, the fastest voters commit them, and the others receive several
- * entries with one message and one disk sync (raft.md 5.4).
+ * entries with one message and one disk sync (raft.md 5.4). For a peer whose clients are waiting, a batch ends as soon
+ * as the peer has acknowledged the previous one.
  */
 export function batchDeadline(state: RaftState, peer: Progress): MonotonicMs {
-  const { log, commitIndex } = state;
+  const { log, commitIndex, clock } = state;
   const isSpare = peer.missedLastCommit && peer.state.kind === 'replicate' && log.latest.index <= commitIndex;
   if (!isSpare || peer.next > log.lastIndex || !isVoter(state.configuration, peer.id)) return Number.NEGATIVE_INFINITY;
-  return peer.sentAt + BATCH_INTERVAL_MS;
+  return clock.now < peer.waitingUntil && !peer.isAwaiting ? Number.NEGATIVE_INFINITY : peer.sentAt + BATCH_INTERVAL_MS;
 }
 
 /**

@@ -37,7 +37,7 @@ export interface Store {
    * Starts a watch and returns a function that cancels it. Any outcome other than `events` ends the watch. The listener
    * learns of an outage only once the store responds again. Until then, `onOutage` is called about every 10 seconds.
    *
-   * With `prefersLeader`, a busy client watches at the leader, because a follower learns of changes up to 10 ms later. Such a
+   * With `prefersLeader`, a busy client watches at the leader, because a follower learns of changes later. Such a
    * watch also ends with `reconnected` when the client finds or leaves a leader.
    */
   watch(

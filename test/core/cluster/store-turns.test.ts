@@ -77,6 +77,22 @@ describe('a turn with only store traffic', () => {
     assert.equal(follower.cluster.revision, leader.cluster.revision);
   });
 
+  it('delivers successive writes to a watch on the slower follower although no time passes', () => {
+    const [leader, fast = assert.fail(), slow = assert.fail()] = formed(3);
+    /** Exchanges frames until there are none, and returns the number of deliveries to watches. */
+    const settle = (effects: readonly ClusterEffect[]): number => {
+      const next = [fast, slow, leader].flatMap((node) => (effects.length === 0 ? [] : node.receive(effects)));
+      return kindsOf(effects).filter((kind) => kind === 'kvWatched').length + (next.length === 0 ? 0 : settle(next));
+    };
+    settle(leader.turn(PUT));
+    const request = { key: utf8('key'), rangeEnd: utf8(''), startRevision: leader.cluster.revision + 1, prevKv: false };
+    settle(slow.turn({ kind: 'kvWatches', changes: [{ kind: 'open', watch: 1, request }] }));
+    assert.deepEqual(
+      Array.from({ length: 5 }, () => settle(leader.turn(PUT))),
+      [1, 1, 1, 1, 1],
+    );
+  });
+
   it('asks for no echo of a forwarded write or its response', () => {
     const [leader, follower = assert.fail()] = formed(3);
     const forwarded = follower.turn(PUT);

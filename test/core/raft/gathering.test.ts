@@ -55,6 +55,28 @@ describe('the slower voter', () => {
     assert.deepEqual(sentToSlower(core), [1]);
   });
 
+  it('receives entries and the commit index without a timer while its clients are waiting', () => {
+    const core = outrun();
+    core.input({ kind: 'peerWaiting', peer: N3, until: core.now + 1 });
+    core.take();
+    core.propose('a');
+    assert.deepEqual(sentToSlower(core), [1]);
+    core.acknowledge(N2);
+    assert.deepEqual(sentToSlower(core), [0]);
+    // The writes that arrive while it is storing an append still share the next one.
+    core.propose('b');
+    core.propose('c');
+    assert.deepEqual(sentToSlower(core), []);
+    core.acknowledge(N3, core.raft.commitIndex);
+    assert.deepEqual(sentToSlower(core), [2]);
+    core.acknowledge(N2);
+    core.acknowledge(N3);
+    core.pass(1);
+    core.take();
+    core.propose('d');
+    assert.deepEqual(sentToSlower(core), []);
+  });
+
   it('receives the batched entries when it has a read to serve', () => {
     const core = outrun();
     core.propose('a');

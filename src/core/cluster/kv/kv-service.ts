@@ -58,6 +58,9 @@ const SLOW_NOTICE_MS = 1_000;
 /** For this long, the leader keeps a forwarded write from timing out while it waits for the commit. */
 const SLOW_COMMIT_MS_MAX = 8_000;
 
+/** How long the leader sends entries promptly after a node has reported that its clients are waiting for them. */
+const PROMPT_MS = 1_000;
+
 const LONG_KEYS: number = featureNumber('long-keys');
 const LONG_KEY = 'a key is longer than 16 KiB';
 
@@ -74,7 +77,16 @@ type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs
     readonly ownMember: {
       readonly replica: Pick<
         Replica,
-        'clusterId' | 'isInGroup' | 'isLeader' | 'knownLeader' | 'raft' | 'sharedLog' | 'state' | 'yieldsTo'
+        | 'clusterId'
+        | 'followed'
+        | 'isInGroup'
+        | 'isLeader'
+        | 'knownLeader'
+        | 'raft'
+        | 'sharedLog'
+        | 'state'
+        | 'step'
+        | 'yieldsTo'
       >;
       readonly self: MemberId;
       readonly supersededBy: ClusterId | undefined;
@@ -100,6 +112,8 @@ export class KvService {
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #slowNoticeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #commitNoticeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** The node to which this one has last reported waiting clients. */
+  #reported: { readonly to: MemberId; readonly at: MonotonicMs } | undefined;
   /** The leader as of the last tick. */
   #leader: MemberId | undefined;
 
@@ -215,6 +229,20 @@ export class KvService {
     this.#accept({ kind: 'nobody' }, request, { hops: 0, until: now + this.#leaderTimeoutMs }, now, effects);
   }
 
+  /**
+   * Reports that a watch or a stale read is waiting for new entries, which the leader would otherwise batch (raft.md
+   * 5.4). The report is a frame without requests, which older versions ignore.
+   */
+  reportWaiting(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { ownMember, router } = this.#context;
+    const { replica, self } = ownMember;
+    const to = replica.isInGroup(self) ? replica.raft?.leader : replica.followed;
+    if (to === undefined || to === self || replica.sharedLog !== undefined) return;
+    if (to === this.#reported?.to && now < this.#reported.at + PROMPT_MS / 2) return;
+    this.#reported = { to, at: now };
+    router.send(to, { kind: 'kvRequests', hops: 1, requests: [] }, effects, router.periodicMode(to, now));
+  }
+
   /** On the leader, makes the store skip to `revision`. The feature `token-floor` must be enabled. */
   raiseRevision(revision: Revision, now: MonotonicMs): void {
     this.#proposals.space.propose({ kind: 'raiseRevision', revision }, now);
@@ -230,6 +258,11 @@ export class KvService {
     if (message.kind === 'kvResponses') return this.#forwarding.onResponses(from, message.responses, now);
     if (message.kind === 'kvResponsePart') return this.#forwarding.onResponsePart(from, message, now, effects);
     if (message.kind === 'kvResponsePull') return this.#pending.kept.onPull(from, message, now, effects);
+    if (message.requests.length === 0) {
+      this.#context.ownMember.replica.step({ kind: 'peerWaiting', peer: from, until: now + PROMPT_MS }, now, effects);
+      // A follower passes on the report of a node that gets its entries from it.
+      this.reportWaiting(now, effects);
+    }
     for (const { id, request } of message.requests)
       this.#accept(
         {
@@ -391,6 +424,7 @@ export class KvService {
     if (isStale && replica.state.creation !== undefined && (mayRegress || !needsVoter)) {
       if (mayRegress) this.#reads.serveStale(open, now);
       else this.#monotonic.whenCaughtUp(open, now, (at) => this.#reads.serveStale(open, at));
+      if (this.#monotonic.hasWaiters) this.reportWaiting(now, effects);
       return true;
     }
     if (replica.isLeader || (isInGroup && isRead)) {

@@ -27,7 +27,7 @@ const HISTORY_RETRY_MS = 1_000;
 
 interface KvWatchesContext {
   readonly ownMember: {
-    readonly kv: Pick<KvService, 'beginHistory' | 'keysMax'>;
+    readonly kv: Pick<KvService, 'beginHistory' | 'keysMax' | 'reportWaiting'>;
     readonly replica: Pick<Replica, 'state'>;
     readonly self: MemberId;
     readonly supersededBy: ClusterId | undefined;
@@ -53,7 +53,7 @@ export class KvWatches {
     return this.#watchers().isBehind ? this.#stepAt : Number.POSITIVE_INFINITY;
   }
 
-  onChanges(changes: readonly WatchChange[], now: MonotonicMs): void {
+  onChanges(changes: readonly WatchChange[], now: MonotonicMs, effects: ClusterEffect[]): void {
     const watchers = this.#watchers();
     const wasBehind = watchers.isBehind;
     for (const change of changes) {
@@ -62,6 +62,7 @@ export class KvWatches {
           this.hasOpenedWatch = true;
           watchers.eventsMax = this.#context.ownMember.kv.keysMax;
           watchers.open(change.watch, change.request);
+          this.#context.ownMember.kv.reportWaiting(now, effects);
           break;
         case 'pause':
           watchers.pause(change.watch);
@@ -90,6 +91,8 @@ export class KvWatches {
       this.#stepAt = now + STEP_INTERVAL_MS;
     }
     if (watchers.size > 0 && now >= this.#historyAt) this.#beginHistory(now, effects);
+    // A watch that has just had an event is likely to get more.
+    if (watchers.hasOutput) this.#context.ownMember.kv.reportWaiting(now, effects);
     this.flush(effects);
   }
 

@@ -69,6 +69,10 @@ export class MonotonicReads {
     return this.#initial !== Number.POSITIVE_INFINITY;
   }
 
+  get hasWaiters(): boolean {
+    return this.#waiters.length > 0;
+  }
+
   nextDeadline(): MonotonicMs {
     let next = Number.POSITIVE_INFINITY;
     for (const { isReady, until } of this.#waiters) next = Math.min(next, isReady() ? Number.NEGATIVE_INFINITY : until);

@@ -24,9 +24,11 @@ describe('while a snapshot is being loaded', () => {
     const image = new ByteWriter();
     kv.writeImage(image);
     const replica = { state: { kv, hasRemoved: () => false } };
-    const watches = new KvWatches(fakeContext({ ownMember: { replica, kv: { keysMax: 100 } } }));
+    const watches = new KvWatches(
+      fakeContext({ ownMember: { replica, kv: { keysMax: 100, reportWaiting: () => undefined } } }),
+    );
     const request = { ...one('a'), prevKv: false, startRevision: 2 };
-    watches.onChanges([{ kind: 'open', watch: 1 as WatchId, request }], 0);
+    watches.onChanges([{ kind: 'open', watch: 1 as WatchId, request }], 0, []);
     const effects: ClusterEffect[] = [];
     kv.unloadKeys();
     watches.tick(1, effects);
