@@ -18,10 +18,11 @@ import type { ScheduleDefinition } from './schedule/schedule.ts';
 import { manyListeners, Session } from './session.ts';
 import type { WaitOptions } from './waiting.ts';
 import { stallReporter } from './stall-reports.ts';
-import { type Caller, reading, type Store } from './store/store.ts';
+import { type Caller, reading } from './store/store.ts';
 import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
 import { emitWarning } from '../io/process-warning.ts';
 import { errorMessage } from '../model/text/error-text.ts';
+import type { QueuedStore } from './store/queued-store.ts';
 
 /** The largest range that `randomInt` supports. */
 const LEASE_IDS = 2 ** 48 - 1;
@@ -32,7 +33,7 @@ const CLOSE_WAIT_MS = 500;
 const JOBS_WAIT_MS = 10_000;
 
 export interface ContextDependencies {
-  readonly store: Store;
+  readonly store: QueuedStore;
   readonly clocks: Clocks;
   /** The timers to use. Default: the process's timers. */
   readonly timers?: Timers | undefined;
@@ -43,7 +44,7 @@ export interface ContextDependencies {
 }
 
 export class Context {
-  readonly store: Store;
+  readonly store: QueuedStore;
   /** A human-readable name for this process. It is stored as the value of the keys that the process holds. */
   readonly me: string = `${hostname()}:${process.pid}`;
   readonly order: CallOrder<LaneWrite> = new CallOrder(() => this.clocks.monotonic());
@@ -72,7 +73,7 @@ export class Context {
     this.#deps = deps;
     this.store = deps.store;
     this.#work = new RunningWork();
-    this.store.onReplaced = () => this.#session?.onStoreReplaced();
+    this.store.transport.onReplaced = () => this.#session?.onStoreReplaced();
   }
 
   /** A signal that is aborted when the `Coordination` is closed. */

@@ -199,7 +199,7 @@ async function* outcomes(
     if (isFull) unwatch();
     wake();
   };
-  const unwatch = store.watch({ key, rangeEnd, startRevision: next, prevKv: false }, onOutcome, onOutage);
+  const unwatch = store.watch({ key, rangeEnd, startRevision: next, prevKv: false }, onOutcome, { onOutage });
   const listeners = [closed, signal].map((one) => onAbort(one, () => wake()));
   try {
     for (;;) {

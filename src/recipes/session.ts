@@ -1,28 +1,16 @@
 /** A session keeps one of this process's leases alive, and manages everything that is attached to it. */
 import { setMaxListeners } from 'node:events';
 import { sleep } from '../api/abortable.ts';
-import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { withoutContext } from '../io/no-context.ts';
-import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv/kv.ts';
+import type { LeaseId, Revision, StoreCompare, StoreOperation } from '../model/kv/kv.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
 import { type Clocks, LeaseClock } from './lease-clock.ts';
-import { canceling, inLane, type Lane, outcomeIn, whenInTurn } from './store/lane-records.ts';
-import {
-  created,
-  decodeText,
-  deleting,
-  firstIn,
-  isLeaseNotFound,
-  isNoSpace,
-  reading,
-  type Store,
-  type TxnResult,
-  UNREACHABLE_AFTER_MS,
-} from './store/store.ts';
-import { type Committed, type LaneWrite, type Write, WriteBatches } from './store/write-batches.ts';
-import { WriteGroups } from './store/write-groups.ts';
+import { created, decodeText, deleting, reading, type Store, UNREACHABLE_AFTER_MS } from './store/store.ts';
+import type { Committed, Write } from './store/write-batches.ts';
+import { GONE, LaneWriter, RESTORED } from './store/lane-writer.ts';
+import type { QueuedStore } from './store/queued-store.ts';
 
 /** The lease is renewed when this fraction of its TTL has passed. */
 const RENEW_AFTER = 1 / 3;
@@ -30,11 +18,9 @@ const RENEW_AFTER = 1 / 3;
 const ELECTION_MS = 1_800;
 /** The delay between attempts for operations that are retried until the lease expires. */
 const RETRY_MS = 250;
-/** The maximum number of attempts per write. Each attempt may take the lease's whole remaining time. */
-const WRITE_ATTEMPTS_MAX = 3;
 
 export interface SessionDependencies {
-  readonly store: Store;
+  readonly store: QueuedStore;
   readonly clocks: Clocks;
   /** The timers to use. Default: the process's timers. */
   readonly timers?: Timers | undefined;
@@ -56,13 +42,10 @@ export class Session {
   readonly #clock: LeaseClock;
   readonly #lost: AbortController = manyListeners(new AbortController());
   readonly #guards: Set<Guard> = new Set();
-  readonly #batches: WriteBatches;
-  readonly #groups: WriteGroups;
-  readonly #lanes: Lane[] = [];
+  readonly #writer: LaneWriter;
   readonly #audit: SessionAudit = new SessionAudit();
   #isAuditing = false;
   #keyCount = 0;
-  #writeCount = 0;
   /** The waiter numbers up to `#numberCount` that are available for reuse. */
   readonly #numbers: number[] = [];
   #numberCount = 0;
@@ -88,8 +71,15 @@ export class Session {
     this.#deps = deps;
     this.lease = deps.lease;
     this.#clock = clock;
-    this.#batches = new WriteBatches((write) => this.#send(write), timersOf(deps));
-    this.#groups = new WriteGroups((transaction) => this.#txn(transaction, true), timersOf(deps));
+    this.#writer = new LaneWriter(deps.store.transport, timersOf(deps), {
+      id: deps.lease,
+      signal: this.signal,
+      held: () => this.held(),
+      remainingMs: () => clock.remainingMs(),
+      lose: (why) => this.#lose(why),
+      newLane: () => this.newKey(deps.lanes),
+      onWritten: (key, revision) => this.#audit.wrote(key, revision),
+    });
     this.#renewLater(untilRenewal(clock, ttlSeconds));
     this.#watchExpiry();
   }
@@ -135,12 +125,12 @@ export class Session {
    * expires before the write is applied, it rejects with the store's refusal.
    */
   write(write: Write): Promise<Committed> {
-    return this.#batches.add(write);
+    return this.#deps.store.write(write, this.#writer);
   }
 
   /** Like {@link write}, for a write that gets its own transaction. */
   commit(compares: readonly StoreCompare[], operations: readonly StoreOperation[]): Promise<Committed> {
-    return this.#batches.add({ compares, operations });
+    return this.write({ compares, operations });
   }
 
   /**
@@ -193,156 +183,6 @@ export class Session {
   /** A restored cluster may still have the lease, but it is not the cluster that granted the locks. */
   onStoreReplaced(): void {
     this.#lose('the store was restored from a backup, or replaced by another cluster');
-  }
-
-  get #reason(): LostError {
-    return this.signal.reason as LostError;
-  }
-
-  async #send(write: Write): Promise<Committed> {
-    const { compares, operations, otherwise = [], isIdempotent = false } = write;
-    if (!this.held()) throw this.#reason;
-    if (isIdempotent) {
-      const transaction = { kind: 'txn', compares, success: operations, failure: otherwise } as const;
-      return await this.#txn(transaction);
-    }
-    // The most recently used lanes come last, because writes that are in flight may still compare them.
-    const lane = this.#lanes.shift() ?? { key: this.newKey(this.#deps.lanes), lease: this.lease, revision: 0 };
-    this.#writeCount += 1;
-    const sent = { lane: lane.key, number: this.#writeCount, isEvaluated: false };
-    write.pipeline?.onSent(sent);
-    const committed = await (write.pipeline?.needsGroup === true
-      ? this.#sendInGroup(lane, sent, write)
-      : this.#sendAlone(lane, sent, write));
-    sent.isEvaluated = committed.succeeded || committed.isFailureRecorded === true;
-    lane.revision = committed.revision;
-    this.#audit.wrote(lane.key, lane.revision);
-    this.#lanes.push(lane);
-    return committed;
-  }
-
-  async #sendInGroup(lane: Lane, sent: LaneWrite, write: Write): Promise<Committed> {
-    const after = write.pipeline?.after ?? [];
-    const outcome = await this.#groups.add(sent, after, whenInTurn(lane, sent.number, write));
-    if (outcome.kind === 'evaluated') return outcome.committed;
-    if (outcome.kind === 'alone') return await this.#sendAlone(lane, sent, write, outcome.doubt);
-    // A write that follows no other is skipped only if its lane has changed, so find out why.
-    if (after.length === 0) return await this.#sendAlone(lane, sent, write);
-    return { succeeded: false, revision: lane.revision, results: [] };
-  }
-
-  async #sendAlone(lane: Lane, { number }: LaneWrite, write: Write, doubt?: OutcomeUnknownError): Promise<Committed> {
-    const isPipelined = write.pipeline?.isAlone === false;
-    const createsKey = write.operations.some((one) => one.kind === 'put' && one.lease === this.lease);
-    const transaction = inLane(lane, number, write);
-    const response = await this.#untilResponse(transaction, { createsKey, isPipelined }, doubt).catch(
-      async (error: unknown) => {
-        if (error instanceof OutcomeUnknownError && isLeaseNotFound(error.cause))
-          return await this.#cancelRefused(lane, error, createsKey);
-        const applied = isNoSpace(error) ? await this.#findApplied(lane) : undefined;
-        if (applied !== undefined) return applied;
-        // After any other error, the lane is not reused, because a delayed copy of the write may still arrive.
-        if (error instanceof StoreRefusedError) this.#lanes.push(lane);
-        throw error;
-      },
-    );
-    return response.succeeded ? response : await this.#resolveFailure(lane, response, createsKey);
-  }
-
-  /**
-   * Settles a write whose retry was refused because its timer is gone. An earlier attempt may have been applied. A
-   * delayed copy of the grant could also recreate the timer, and a delayed copy of the write would then succeed.
-   * Rejects with the refusal once the write is canceled.
-   */
-  async #cancelRefused(lane: Lane, doubt: OutcomeUnknownError, createsKey: boolean): Promise<TxnResult> {
-    const response = await this.#untilResponse(canceling(lane), { createsKey }, doubt);
-    const stored = firstIn(response.results.at(-1));
-    if (stored !== undefined && outcomeIn(stored.value) === 'canceled') throw doubt.cause;
-    return { ...response, succeeded: false };
-  }
-
-  /**
-   * etcd applies the writes that take it over its quota, and reports them as refused. For such a write, this returns
-   * the response that a retry would get.
-   */
-  async #findApplied(lane: Lane): Promise<TxnResult | undefined> {
-    const { revision, kvs } = await this.#deps.store.read(reading(lane.key)).catch((cause: unknown) => {
-      throw new OutcomeUnknownError('the store is full, and did not report whether it applied the write', { cause });
-    });
-    if ((kvs[0]?.modRevision ?? 0) <= lane.revision) return undefined;
-    return { revision, succeeded: false, isRepeated: false, results: [{ kind: 'range', kvs, more: false, count: 1 }] };
-  }
-
-  #txn(transaction: StoreTransaction, isPipelined = false): Promise<TxnResult> {
-    return this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()), true, isPipelined);
-  }
-
-  /** Finds out why a write's conditions failed. The result has the lane's current revision. */
-  async #resolveFailure(lane: Lane, { results, isRepeated }: TxnResult, createsKey: boolean): Promise<Committed> {
-    let stored = firstIn(results.at(-1));
-    if (isRepeated && (stored?.modRevision ?? 0) === lane.revision) {
-      // A delayed copy of the write could still arrive when its conditions hold, so change the lane first.
-      const doubt = new OutcomeUnknownError('an attempt got no response, and could not be canceled');
-      stored = firstIn((await this.#untilResponse(canceling(lane), { createsKey }, doubt)).results.at(-1));
-    }
-    // If the lane has changed, then a copy of this write has recorded its outcome, the lane was deleted with the lease,
-    // or the store was restored.
-    const revision = stored?.modRevision ?? 0;
-    if (revision < lane.revision) {
-      this.#lose(revision === 0 ? GONE : RESTORED);
-      throw isRepeated ? new OutcomeUnknownError('the lease ended while the write was being retried') : this.#reason;
-    }
-    const outcome = stored !== undefined && revision > lane.revision ? outcomeIn(stored.value) : undefined;
-    if (outcome === 'done') return { succeeded: true, revision, results: [] };
-    return { succeeded: false, revision, results: results.slice(0, -1), isFailureRecorded: outcome === 'failed' };
-  }
-
-  /**
-   * Retries a write that got no response, and abandons the lease if the outcome remains unknown. A key that the write
-   * may have created would otherwise block other processes for as long as the lease is renewed.
-   */
-  async #untilResponse(
-    transaction: StoreTransaction,
-    { createsKey, isPipelined }: { readonly createsKey: boolean; readonly isPipelined?: boolean },
-    doubt?: OutcomeUnknownError,
-  ): Promise<TxnResult> {
-    let unknownOutcome = doubt;
-    for (let tries = 1; ; tries++) {
-      try {
-        const response = await this.#txn(transaction, isPipelined);
-        return unknownOutcome === undefined ? response : { ...response, isRepeated: true };
-      } catch (error) {
-        if (error instanceof OutcomeUnknownError) unknownOutcome = error;
-        const isRefused = error instanceof StoreRefusedError;
-        const isGone = isLeaseNotFound(error);
-        // The missing lease may be a timer, rather than this session's.
-        if (isGone && this.#usesTimer(transaction) && !(await this.#isGoneFromStore()))
-          throw unknownOutcome === undefined
-            ? error
-            : new OutcomeUnknownError(unknownOutcome.message, { cause: error });
-        if (isGone) this.#lose(GONE);
-        if (unknownOutcome === undefined) throw isGone ? this.#reason : error;
-        if (this.held() && !isRefused && tries < WRITE_ATTEMPTS_MAX) continue;
-        if (createsKey)
-          this.#lose(
-            `the lease was abandoned because a write attached to it has an unknown outcome: ${unknownOutcome.message}`,
-          );
-        throw unknownOutcome;
-      }
-    }
-  }
-
-  /** Returns true if the transaction attaches a key to a lease from `Context.grantTimer`. */
-  #usesTimer({ success }: StoreTransaction): boolean {
-    return success.some((one) => one.kind === 'put' && (one.lease ?? this.lease) !== this.lease);
-  }
-
-  /** If the store does not respond, this returns false, and leaves the decision to the regular renewals. */
-  #isGoneFromStore(): Promise<boolean> {
-    return this.#deps.store.renew(this.lease, Math.max(1, this.#clock.remainingMs())).then(
-      (ttlSeconds) => ttlSeconds === 0,
-      () => false,
-    );
   }
 
   #renewLater(ms: number): void {
@@ -427,10 +267,6 @@ function untilRenewal(clock: LeaseClock, ttlSeconds: number): number {
   const leftMs = Math.max(ttlMs * (1 - RENEW_AFTER), Math.min(ELECTION_MS, ttlMs - RETRY_MS));
   return Math.max(0, clock.remainingMs() - leftMs);
 }
-
-const RESTORED =
-  'the store has lost writes made by this process: it was restored from a backup, or the keys were deleted';
-const GONE = 'the store expired or revoked the lease';
 
 /**
  * Removes the listener limit, because thousands of waiting calls may listen to one signal.

@@ -258,7 +258,7 @@ class RetryTurns {
     await previous;
     const { store, timers } = this.#context;
     // In an outage, the transactions would otherwise fail one turn after the other.
-    if ((store.silence?.().ms ?? 0) >= TURN_MS_MAX / 2) passOn();
+    if ((store.silence()?.ms ?? 0) >= TURN_MS_MAX / 2) passOn();
     const timer = timers.after(TURN_MS_MAX, passOn);
     return () => {
       timer.cancel();

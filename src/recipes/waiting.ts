@@ -104,7 +104,7 @@ export class Waiting {
     if (firstCheckMs > TIMER_MS_MAX) return () => undefined;
     const check = (): void => {
       const lateMs = clocks.monotonic() - this.#until;
-      const silentMs = store.silence?.().ms;
+      const silentMs = store.silence()?.ms;
       let leftMs = SINGLE_ATTEMPT_MS - (silentMs ?? lateMs);
       if (!this.isSingleAttempt) leftMs = GRACE_MS - Math.max(lateMs, silentMs ?? 0);
       if (leftMs > 0) timer = checkAfter(leftMs);
@@ -177,7 +177,7 @@ export class Waiting {
   /** Ends the call's attempts, and returns the error for a call that the store has not served in time. */
   #giveUp(what: string): Error {
     this.#hasGivenUp = true;
-    const { ms = 0, reason } = this.#context.store.silence?.() ?? {};
+    const { ms = 0, reason } = this.#context.store.silence() ?? {};
     const cause = reason === undefined ? '' : `: ${reason}`;
     // A loop that retries after each timeout survives a short outage, and still notices a permanent one. After a single
     // attempt, a timeout would be taken to mean that another process holds the lock.

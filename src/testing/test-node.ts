@@ -16,6 +16,7 @@ import { NodeProcess, type ProcessEnvironment } from './node-process.ts';
 import type { Schedules } from './schedules.ts';
 import { TaskTimers } from './task-timers.ts';
 import { TestContext } from './test-context.ts';
+import { QueuedStore } from '../recipes/store/queued-store.ts';
 
 export class TestNode {
   readonly node: FunkNode;
@@ -124,7 +125,7 @@ export class TestNode {
   #openContext(options: Pick<ContextDependencies, 'namespace' | 'ttlSeconds'>, schedules: Schedules): TestContext {
     const { clock, clusterClock } = this.environment;
     const context = new TestContext(
-      { ...options, store: this.createStore(), clocks: clock, timers: clock },
+      { ...options, store: new QueuedStore(this.createStore(), clock), clocks: clock, timers: clock },
       { node: this.node, schedules, clocks: this.#applicationClocks, clusterClock },
     );
     this.contexts.add(context);

@@ -6,7 +6,7 @@
 import { hostOf } from '../api/node-host.ts';
 import type { EntityRuntime } from '../entities/runtime.ts';
 import type { LeaseId } from '../model/kv/kv.ts';
-import { decodeText, reading } from '../recipes/store/store.ts';
+import { decodeText, reading, REVOKE_MS } from '../recipes/store/store.ts';
 import type { NodeStore } from '../recipes/store/node-store.ts';
 import type { Schedules } from './schedules.ts';
 import { findMajority, type SettlingCluster } from './settling.ts';
@@ -157,7 +157,7 @@ export class TimeJumps {
       // A lease that cannot be revoked now is found again before the next jump.
       await findMajority(this.#cluster)[0]
         ?.source.createStore()
-        .revoke(lease)
+        .revoke(lease, REVOKE_MS)
         .catch(() => undefined);
     }
   }

@@ -9,6 +9,8 @@ import { Scratch } from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 import { EtcdMembers } from './etcd-members.ts';
 import { peerOrSkip } from './peer.ts';
+import { QueuedStore } from '../../src/recipes/store/queued-store.ts';
+import { SYSTEM_TIMERS } from '../../src/io/system-timers.ts';
 
 const ROOT_USER: readonly string[] = ['--user', 'root:secret'];
 /** A JavaScript number cannot hold this ID. etcd's own lease IDs are as large. */
@@ -26,8 +28,11 @@ it('the etcd client reads, writes, watches and renews leases, and logs in again 
   await etcd.ask('user', 'grant-role', 'app', 'apps');
   await etcd.ask('auth', 'enable');
 
-  const connect = (password: string): EtcdStore => {
-    const opened = new EtcdStore(() => ({ endpoints: etcd.urls, user: 'app', password }));
+  const connect = (password: string): QueuedStore => {
+    const opened = new QueuedStore(
+      new EtcdStore(() => ({ endpoints: etcd.urls, user: 'app', password })),
+      SYSTEM_TIMERS,
+    );
     t.after(() => opened.close());
     return opened;
   };

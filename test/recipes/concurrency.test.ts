@@ -6,6 +6,8 @@ import type { Coordination, Hold } from '../../src/recipes.ts';
 import { Context } from '../../src/recipes/context.ts';
 import { created, deleting, putting } from '../../src/recipes/store/store.ts';
 import { FakeWorld, settled, sleep } from './fake-world.ts';
+import { QueuedStore } from '../../src/recipes/store/queued-store.ts';
+import { SYSTEM_TIMERS } from '../../src/io/system-timers.ts';
 
 const upTo = (length: number): number[] => Array.from({ length }, (_, at) => at);
 
@@ -88,7 +90,8 @@ describe('concurrent calls in one process', () => {
       shared
         .transaction(async (tx) => tx.put('n', `${Number((await tx.get('n'))?.text ?? 0) + 1}`))
         .catch(() => undefined);
-    await settled();
+    // Those that flow control has held back can defeat a retry, which then backs off.
+    await world.pass(100, 10);
     assertRequests(world, 4 * 200);
     assert.equal(await shared.transaction(async (tx) => (await tx.get('n'))?.text), '200');
   });
@@ -122,7 +125,7 @@ describe('concurrent calls in one process', () => {
     await using world = new FakeWorld();
     const store = world.store.connect();
     const context = new Context({
-      store,
+      store: new QueuedStore(store, SYSTEM_TIMERS),
       clocks: { monotonic: Date.now, wall: Date.now },
       namespace: 'test',
       ttlSeconds: 10,

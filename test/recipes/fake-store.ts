@@ -318,6 +318,10 @@ export class FakeClient implements Store {
     return () => this.#store.watches.delete(watch);
   }
 
+  silence(): undefined {
+    return undefined;
+  }
+
   close(): void {
     this.isCut = true;
     this.#isClosed = true;

@@ -3,6 +3,8 @@ import { mock } from 'node:test';
 import { Context } from '../../src/recipes/context.ts';
 import { Coordination } from '../../src/recipes/coordination.ts';
 import { type FakeClient, FakeStore } from './fake-store.ts';
+import { QueuedStore } from '../../src/recipes/store/queued-store.ts';
+import { SYSTEM_TIMERS } from '../../src/io/system-timers.ts';
 
 export const TTL_MS = 10_000;
 const STEP_MS = 100;
@@ -29,7 +31,8 @@ export class FakeWorld implements AsyncDisposable {
     const clock = { aheadMs };
     const clocks = { monotonic: (): number => Date.now(), wall: (): number => Date.now() + clock.aheadMs };
     const connection = this.store.connect();
-    const context = new Context({ store: connection, clocks, namespace: 'test', ttlSeconds: ttlMs / 1_000 });
+    const store = new QueuedStore(connection, SYSTEM_TIMERS);
+    const context = new Context({ store, clocks, namespace: 'test', ttlSeconds: ttlMs / 1_000 });
     const started = { shared: new Coordination(context), context, connection, clock };
     this.#processes.push(started);
     return started;

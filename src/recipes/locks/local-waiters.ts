@@ -145,7 +145,10 @@ export class LocalWaiters {
     const onOutage = (error: unknown): void => {
       for (const waiter of this.#waiters) waiter.onOutage?.(error);
     };
-    const cancel = this.#context.store.watch(request, (outcome) => this.#onOutcome(outcome, only), onOutage, true);
+    const cancel = this.#context.store.watch(request, (outcome) => this.#onOutcome(outcome, only), {
+      onOutage,
+      prefersLeader: true,
+    });
     this.#watch = { key: only, cancel };
   }
 

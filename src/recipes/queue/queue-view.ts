@@ -132,7 +132,7 @@ export class QueueView {
       this.#onOutcome(outcome);
       onChange();
     };
-    this.#unwatch = store.watch({ ...range, startRevision: revision + 1, prevKv: false }, listener, onOutage);
+    this.#unwatch = store.watch({ ...range, startRevision: revision + 1, prevKv: false }, listener, { onOutage });
   }
 
   close(): void {

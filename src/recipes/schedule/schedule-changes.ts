@@ -119,12 +119,13 @@ class SharedWatch {
   start(revision: Revision): Revision {
     if (this.#watch !== undefined) return this.#watch.after;
     const { key, rangeEnd } = reading({ prefix: this.#directory });
+    const onOutage = (error: unknown): void => {
+      for (const schedule of this.#all()) schedule.onOutage(error);
+    };
     const cancel = this.#context.store.watch(
       { key, rangeEnd, startRevision: revision + 1, prevKv: false },
       (outcome) => this.#onOutcome(outcome),
-      (error) => {
-        for (const schedule of this.#all()) schedule.onOutage(error);
-      },
+      { onOutage },
     );
     this.#watch = { after: revision, cancel };
     return revision;

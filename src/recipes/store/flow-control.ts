@@ -3,8 +3,8 @@
  * overloaded process queues its calls here, where they cost nothing and cannot time out.
  *
  * A request's key tells which recipe it belongs to. The requests for one directory of one recipe form a *flow*, and are
- * sent in order. The flows of one kind of recipe, such as all locks, form a *group*. Groups take turns, and so do the
- * flows in a group.
+ * sent in order. The flows of one kind of recipe, such as all locks, form two *groups*, so that its reads do not wait
+ * behind its writes. Groups take turns, and so do the flows in a group.
  */
 
 /** The requests that a group may have in flight. A flow that has none in flight may use as many again. */
@@ -28,6 +28,8 @@ export interface Call {
   readonly key: string;
   /** The size of the request. */
   readonly bytes: number;
+  /** Whether the call is a session's write. Only those can share a request. */
+  readonly isWrite?: boolean;
 }
 
 /** The permission to send one request, which carries one or more calls. */
@@ -98,28 +100,33 @@ export class FlowControl<T extends Call> {
   readonly #downloads: ByteWindow = new ByteWindow();
   /** The expected size of a response, for each flow whose responses have been large. */
   readonly #estimates: Map<string, number> = new Map();
-  #waiting = 0;
+  readonly #waiting = { writes: 0, others: 0 };
 
   constructor(now: () => number) {
     this.#now = now;
   }
 
   get hasWaiting(): boolean {
-    return this.#waiting > 0;
+    return this.#waiting.writes + this.#waiting.others > 0;
   }
 
-  /** Returns a permit if the call can be sent immediately. Otherwise, the call waits for {@link next}. */
+  /** Returns a permit if the call can be sent now, and would overtake none of its class. Otherwise, it is enqueued. */
   admit(call: T): Permit<T> | undefined {
-    const flow = this.#flowOf(call.key);
-    const charge = this.#chargeFor(flow, call);
-    if (flow.first === undefined && allows(charge)) return this.#permit(flow.group, [apply(charge)]);
-    this.#append(flow, call);
+    const charge = this.#chargeFor(this.#flowOf(call), call);
+    if (this.#waiting[classOf(call)] === 0 && allows(charge)) return this.#permit(charge.flow.group, [apply(charge)]);
+    this.enqueue(call);
     return undefined;
   }
 
   /** Makes the call wait for {@link next}. */
   enqueue(call: T): void {
-    this.#append(this.#flowOf(call.key), call);
+    const flow = this.#flowOf(call);
+    const queued = { call, next: undefined };
+    if (flow.last === undefined) flow.first = queued;
+    else flow.last.next = queued;
+    flow.last = queued;
+    flow.group.turns.add(flow);
+    this.#waiting[classOf(call)] += 1;
   }
 
   /** Returns the permit for the next request, if one can be sent. With `combine`, it may carry several calls. */
@@ -150,12 +157,12 @@ export class FlowControl<T extends Call> {
         continue;
       }
       charges.push(apply(charge));
-      this.#waiting -= 1;
+      this.#waiting[classOf(call)] -= 1;
       flow.first = next;
       turns.delete(flow);
       if (next === undefined) flow.last = undefined;
       else turns.add(flow);
-      if (combine === undefined) break;
+      if (combine === undefined || call.isWrite !== true) break;
     }
     return charges;
   }
@@ -166,7 +173,7 @@ export class FlowControl<T extends Call> {
     return {
       calls: charges.map(({ call }) => call),
       received: (call, bytes) => {
-        if (bytes > SMALL_BYTES_MAX || this.#estimates.size > 0) this.#estimate(identify(call.key).name, bytes);
+        if (bytes > SMALL_BYTES_MAX || this.#estimates.size > 0) this.#estimate(identify(call).name, bytes);
       },
       release: () => {
         const tookMs = this.#now() - startedAt;
@@ -197,23 +204,18 @@ export class FlowControl<T extends Call> {
     return { call, flow, bytes, window: bytes > SMALL_BYTES_MAX ? large : this.#small };
   }
 
-  #append(flow: Flow<T>, call: T): void {
-    const queued = { call, next: undefined };
-    if (flow.last === undefined) flow.first = queued;
-    else flow.last.next = queued;
-    flow.last = queued;
-    flow.group.turns.add(flow);
-    this.#waiting += 1;
-  }
-
-  #flowOf(key: string): Flow<T> {
-    const { kind, name } = identify(key);
+  #flowOf(call: T): Flow<T> {
+    const { kind, name } = identify(call);
     const group = this.#groups.get(kind) ?? { kind, flows: new Map(), turns: new Set(), requests: 0, calls: 0 };
     const flow = group.flows.get(name) ?? { name, group, first: undefined, last: undefined, inFlight: 0 };
     this.#groups.set(kind, group);
     group.flows.set(name, flow);
     return flow;
   }
+}
+
+function classOf({ isWrite }: Call): 'writes' | 'others' {
+  return isWrite === true ? 'writes' : 'others';
 }
 
 function allows<T>({ flow: { group, inFlight }, window }: Charge<T>): boolean {
@@ -232,7 +234,8 @@ function apply<T>(charge: Charge<T>): Charge<T> {
  * Returns the group and the flow for a key. The application's own keys form one group. A directory and the keys in it
  * are different flows, so that a release does not wait behind the calls that join the same wait queue.
  */
-function identify(key: string): { readonly kind: string; readonly name: string } {
+function identify({ key, isWrite }: Call): { readonly kind: string; readonly name: string } {
   const [directory = key.slice(0, key.lastIndexOf('/') + 1), kind = ''] = RECIPE_KEY.exec(key) ?? [];
-  return { kind, name: directory.length === key.length ? directory : `${directory}*` };
+  const name = directory.length === key.length ? directory : `${directory}*`;
+  return isWrite === true ? { kind: `+${kind}`, name: `+${name}` } : { kind, name };
 }

@@ -20,13 +20,14 @@ import { StoreRefusedError } from '../errors.ts';
 import { manyListeners } from '../session.ts';
 import { CallDeadlines, type Deadline } from './call-deadlines.ts';
 import { NodeWatches, type StoreNode } from './node-watches.ts';
-import { QueuedStore } from './queued-store.ts';
 import {
   type ReadResult,
   type Silence,
+  type Store,
   type StoreWatchOutcome,
   type TxnResult,
   UNREACHABLE_AFTER_MS,
+  type WatchOptions,
 } from './store.ts';
 import type { OnStoreResponse, SubmitOptions } from '../../api/direct-store.ts';
 import { withOwnLists } from '../../wire/kv/response-chunks.ts';
@@ -51,7 +52,9 @@ interface Done<Kind extends StoreResult['kind']> {
   readonly isRepeated: boolean;
 }
 
-export class NodeStore extends QueuedStore {
+export class NodeStore implements Store {
+  onReplaced?: () => void;
+  readonly #timers: Timers;
   readonly #find: () => StoreNode | Promise<StoreNode>;
   readonly #deadlines: CallDeadlines;
   readonly #watches: NodeWatches;
@@ -61,10 +64,10 @@ export class NodeStore extends QueuedStore {
 
   /** `find` is called on the first request, and again on the next request if it throws. */
   constructor(find: () => StoreNode | Promise<StoreNode>, timers: Timers) {
-    super(timers);
+    this.#timers = timers;
     this.#find = find;
     this.#deadlines = new CallDeadlines(timers);
-    this.#watches = new NodeWatches((query) => this.read(query), this.#closed.signal, timers);
+    this.#watches = new NodeWatches((query, limitMs) => this.read(query, limitMs), this.#closed.signal, timers);
   }
 
   async renew(id: LeaseId, limitMs: number): Promise<number> {
@@ -80,12 +83,8 @@ export class NodeStore extends QueuedStore {
     return (await this.#call<'leases'>({ kind: 'listLeases' }, UNREACHABLE_AFTER_MS)).result.ids;
   }
 
-  watch(
-    request: WatchRequest,
-    listener: (outcome: StoreWatchOutcome) => void,
-    onOutage?: (error: unknown) => void,
-  ): () => void {
-    return this.isClosed ? () => undefined : this.#watches.add(request, listener, onOutage);
+  watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void, options?: WatchOptions): () => void {
+    return this.#closed.signal.aborted ? () => undefined : this.#watches.add(request, listener, options);
   }
 
   silence(): Silence {
@@ -93,41 +92,40 @@ export class NodeStore extends QueuedStore {
   }
 
   close(): void {
-    this.isClosed = true;
     this.#closed.abort();
     this.#watches.close();
     this.#deadlines.expireAll('the client is closed');
   }
 
-  protected async sendRead(query: StoreQuery, limitMs: number): Promise<ReadResult> {
+  async read(query: StoreQuery, limitMs: number = UNREACHABLE_AFTER_MS): Promise<ReadResult> {
     const request = { kind: 'store', operation: { kind: 'range', ...query }, consistency: 'linearizable' } as const;
     const { revision, result } = await this.#call<'range'>(request, limitMs);
     return { revision, kvs: result.kvs, count: result.count };
   }
 
-  protected async sendTxn(operation: StoreTransaction, limitMs: number): Promise<TxnResult> {
+  async txn(operation: StoreTransaction, limitMs: number = UNREACHABLE_AFTER_MS): Promise<TxnResult> {
     const request = { kind: 'store', operation, consistency: 'linearizable' } as const;
     const { revision, result, isRepeated } = await this.#call<'txn'>(request, limitMs);
     return { revision, succeeded: result.succeeded, results: result.results, isRepeated };
   }
 
-  protected async sendGrant(id: LeaseId, ttlSeconds: number, limitMs: number): Promise<number> {
+  async grant(id: LeaseId, ttlSeconds: number, limitMs: number): Promise<number> {
     return (await this.#call<'lease'>({ kind: 'grantLease', id, ttlSeconds }, limitMs)).result.ttlSeconds;
   }
 
-  protected sendRevoke(id: LeaseId, limitMs: number): Promise<unknown> {
-    return this.#call({ kind: 'revokeLease', id }, limitMs);
+  async revoke(id: LeaseId, limitMs: number): Promise<void> {
+    await this.#call({ kind: 'revokeLease', id }, limitMs);
   }
 
   async #open(): Promise<StoreNode> {
     const node = await this.#find();
-    if (this.#node === undefined && !this.isClosed) this.#watches.follow(node);
+    if (this.#node === undefined && !this.#closed.signal.aborted) this.#watches.follow(node);
     this.#node = node;
     return node;
   }
 
   async #call<Kind extends StoreResult['kind']>(request: StoreRequest, limitMs: number): Promise<Done<Kind>> {
-    if (this.isClosed) throw new UnreachableError('no response: the client is closed');
+    if (this.#closed.signal.aborted) throw new UnreachableError('no response: the client is closed');
     const node = this.#node ?? (await this.#open());
     const deadline = this.#deadlines.start(limitMs);
     try {
@@ -149,8 +147,8 @@ export class NodeStore extends QueuedStore {
         const delayMs = backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX);
         const mayRetry = delayMs < deadline.leftMs && !(response.kind === 'refused' && response.code === 'STOPPED');
         if (mayRetry)
-          await withoutContext(() => sleep(delayMs, this.#closed.signal, this.timers)).catch(() => undefined);
-        if (!mayRetry || this.isClosed)
+          await withoutContext(() => sleep(delayMs, this.#closed.signal, this.#timers)).catch(() => undefined);
+        if (!mayRetry || this.#closed.signal.aborted)
           throw new (isInDoubt ? OutcomeUnknownError : UnreachableError)(`no response: ${reason}`);
       }
     } finally {

@@ -9,7 +9,7 @@ import { withoutContext } from '../../io/no-context.ts';
 import type { Revision, StoreQuery } from '../../model/kv/kv.ts';
 import type { WatchRequest } from '../../model/kv/store-request.ts';
 import type { Timers } from '../../model/ports/timers.ts';
-import { reading, type StoreWatchOutcome } from './store.ts';
+import { AT_ONCE, reading, type StoreWatchOutcome, type WatchOptions } from './store.ts';
 
 const RETRY_MS = 100;
 const RETRY_MS_MAX = 2_000;
@@ -25,7 +25,7 @@ interface Watch {
 }
 
 export class NodeWatches {
-  readonly #read: (query: StoreQuery) => Promise<unknown>;
+  readonly #read: (query: StoreQuery, limitMs?: number) => Promise<unknown>;
   readonly #closed: AbortSignal;
   readonly #timers: Timers;
   readonly #watches: Set<Watch> = new Set();
@@ -38,7 +38,7 @@ export class NodeWatches {
   #isChecking = false;
 
   /** `read` must call `follow` and `onRevision` before it resolves. */
-  constructor(read: (query: StoreQuery) => Promise<unknown>, closed: AbortSignal, timers: Timers) {
+  constructor(read: (query: StoreQuery, limitMs?: number) => Promise<unknown>, closed: AbortSignal, timers: Timers) {
     this.#read = read;
     this.#closed = closed;
     this.#timers = timers;
@@ -61,14 +61,22 @@ export class NodeWatches {
     for (const watch of this.#watches) this.#interrupt(watch);
   }
 
-  add(request: WatchRequest, listener: Watch['listener'], onOutage: Watch['onOutage']): () => void {
+  add(
+    request: WatchRequest,
+    listener: Watch['listener'],
+    { onOutage, inTurn = AT_ONCE }: WatchOptions = {},
+  ): () => void {
     const watch: Watch = { listener, onOutage, close: undefined, isInterrupted: false };
     this.#watches.add(watch);
     // A start that the store has not reached may come from before a restore, and the watch would miss changes.
     const isReached = (): boolean => this.#revision >= Math.max(0, request.startRevision - 1);
     const interrupt = (): void => this.#interrupt(watch);
     if (isReached()) this.#start(watch, request);
-    else this.#read(PROBE).then(() => (isReached() ? this.#start(watch, request) : interrupt()), interrupt);
+    else
+      inTurn((limitMs) => this.#read(PROBE, limitMs)).then(
+        () => (isReached() ? this.#start(watch, request) : interrupt()),
+        interrupt,
+      );
     if (this.#isInDoubt) this.#check();
     return () => {
       this.#watches.delete(watch);

@@ -25,7 +25,7 @@ import { TAG_EP_SERF } from '../../model/gossip/tags.ts';
 import { EtcdStore } from './etcd-store.ts';
 import { NodeStore } from './node-store.ts';
 import type { StoreNode } from './node-watches.ts';
-import type { Store } from './store.ts';
+import { QueuedStore } from './queued-store.ts';
 
 export interface StoreAddress extends EtcdCertificateFiles {
   /**
@@ -94,9 +94,10 @@ function rejectCredential(): never {
 }
 
 /** Throws if the source is invalid. The store does nothing until its first request. */
-export function openStore(source: StoreSource, credentials?: ClusterCredentials): Store {
+export function openStore(source: StoreSource, credentials?: ClusterCredentials): QueuedStore {
   if (isNode(source)) {
-    if (credentials === undefined) return new NodeStore(finderOf(source), SYSTEM_TIMERS);
+    if (credentials === undefined)
+      return new QueuedStore(new NodeStore(finderOf(source), SYSTEM_TIMERS), SYSTEM_TIMERS);
     throw new InvalidArgumentError('options.credentials is for remote stores: an embedded node needs none');
   }
   const given: StoreAddress =
@@ -109,7 +110,7 @@ export function openStore(source: StoreSource, credentials?: ClusterCredentials)
     given.endpoints.some((endpoint) => endpoint.startsWith('http://'));
   const chosen = credentials ?? (isExplicit ? undefined : defaultCredentials());
   const resolved = resolveAddress({ ...given, ...(chosen && { credentials: chosen }) });
-  return new EtcdStore(() => resolved);
+  return new QueuedStore(new EtcdStore(() => resolved), SYSTEM_TIMERS);
 }
 
 /**

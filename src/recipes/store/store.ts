@@ -1,4 +1,7 @@
-/** The interface that recipes use to access an etcd-compatible store. Tests use an in-memory implementation. */
+/**
+ * The interface that recipes use to access an etcd-compatible store. `NodeStore` and `EtcdStore` are the transports,
+ * and tests use an in-memory one. `QueuedStore` and `LaneWriter` wrap a transport.
+ */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type {
   KeyValue,
@@ -21,37 +24,44 @@ import { StoreRefusedError } from '../errors.ts';
 export interface Store {
   /** Reads keys. The result includes every write that was acknowledged earlier. */
   read(query: StoreQuery, limitMs?: number, caller?: Caller): Promise<ReadResult>;
-  /**
-   * With `isAdmitted`, the transaction has already passed its session's flow control, and is sent immediately. With
-   * `isPipelined`, it takes the same route as the transactions around it, so that they arrive in order.
-   */
-  txn(transaction: StoreTransaction, limitMs?: number, isAdmitted?: boolean, isPipelined?: boolean): Promise<TxnResult>;
-  /** Resolves with the granted TTL in seconds. If the lease already exists, it is renewed. */
-  grant(lease: LeaseId, ttlSeconds: number): Promise<number>;
+  txn(transaction: StoreTransaction, limitMs?: number, options?: TxnOptions): Promise<TxnResult>;
+  /** Resolves with the granted TTL in seconds. */
+  grant(lease: LeaseId, ttlSeconds: number, limitMs: number): Promise<number>;
   /** Resolves with the lease's new TTL in seconds, or 0 if there is no such lease. */
   renew(lease: LeaseId, limitMs: number): Promise<number>;
-  revoke(lease: LeaseId): Promise<void>;
+  revoke(lease: LeaseId, limitMs: number): Promise<void>;
   /** Returns the keys that are attached to the lease. */
   keysOf(lease: LeaseId): Promise<readonly Uint8Array[]>;
   /**
    * Starts a watch and returns a function that cancels it. Any outcome other than `events` ends the watch. The listener
-   * learns of an outage only once the store responds again. Until then, `onOutage` is called about every 10 seconds.
-   *
-   * With `prefersLeader`, a busy client watches at the leader, because a follower learns of changes later. Such a
-   * watch also ends with `reconnected` when the client finds or leaves a leader.
+   * learns of an outage only once the store responds again.
    */
-  watch(
-    request: WatchRequest,
-    listener: (outcome: StoreWatchOutcome) => void,
-    onOutage?: (error: unknown) => void,
-    prefersLeader?: boolean,
-  ): () => void;
-  /** Reports for how long the store has not responded to any request. */
-  silence?(): Silence;
+  watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void, options?: WatchOptions): () => void;
+  /** Reports for how long the store has not responded to any request, if it keeps track of that. */
+  silence(): Silence | undefined;
   /** The store calls this when it moves to a restored or recreated cluster. */
   onReplaced?: () => void;
   close(): void;
 }
+
+export interface TxnOptions {
+  /** Whether the transaction takes the same route as those around it, so that they arrive in order. */
+  readonly isPipelined: boolean;
+}
+
+export interface WatchOptions {
+  /** Called about every 10 seconds during an outage. */
+  readonly onOutage?: ((error: unknown) => void) | undefined;
+  /**
+   * Makes a busy client watch at the leader, because a follower learns of changes later. Such a watch also ends with
+   * `reconnected` when the client finds or leaves a leader.
+   */
+  readonly prefersLeader?: boolean;
+  /** Sends the read that starts or resumes the watch when it is its turn. Default: it is sent at once. */
+  readonly inTurn?: InTurn;
+}
+
+export type InTurn = <T>(send: (limitMs: number) => Promise<T>, caller?: Caller) => Promise<T>;
 
 /** A caller that may stop waiting. Its requests are then dropped, unless they have already been sent. */
 export interface Caller {
@@ -62,6 +72,11 @@ export interface Caller {
 
 /** A store that has not responded for this long is unreachable. */
 export const UNREACHABLE_AFTER_MS = 10_000;
+
+/** Revoking uses a shorter timeout, so that it does not delay shutdown. */
+export const REVOKE_MS = 2_000;
+
+export const AT_ONCE: InTurn = (send) => send(UNREACHABLE_AFTER_MS);
 
 export interface Silence {
   readonly ms: number;

@@ -1,13 +1,11 @@
 /**
- * Sends a session's writes under flow control, and combines those that are waiting at the end of an event loop
- * iteration into one transaction for each kind of recipe. A batch succeeds or fails as a whole, so its outcome is known
- * even if a response is lost. A batch that fails is split until each failure belongs to a single write.
+ * Combines writes into one transaction. A batch succeeds or fails as a whole, so its outcome is known even if a
+ * response is lost. A batch that fails is split until each failure belongs to a single write.
  */
 import type { KvResult, Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
-import type { Timers } from '../../model/ports/timers.ts';
 import { StoreRefusedError } from '../errors.ts';
-import { type Call, type Combine, FlowControl, type Permit } from './flow-control.ts';
-import { type Caller, firstKey, requestBytes, responseBytes } from './store.ts';
+import type { Call, Permit } from './flow-control.ts';
+import { type Caller, responseBytes } from './store.ts';
 
 /** etcd allows 128 comparisons and operations. The rest is left for duplicate detection and nested transactions. */
 export const BATCH_PARTS_MAX = 120;
@@ -62,121 +60,90 @@ export interface Committed {
   readonly isFailureRecorded?: boolean;
 }
 
-interface Pending extends Call {
+/** Applies a write at most once. */
+export interface Writer {
+  send(write: Write): Promise<Committed>;
+}
+
+export interface PendingWrite extends Call {
+  readonly isWrite: true;
   readonly write: Write;
-  /** The position among all of the session's writes. */
+  readonly writer: Writer;
+  readonly caller: Caller | undefined;
+  /** The position among all of the client's writes. */
   readonly order: number;
   readonly resolve: (committed: Committed) => void;
   readonly reject: (error: unknown) => void;
 }
 
-export class WriteBatches {
-  readonly #send: (write: Write) => Promise<Committed>;
-  readonly #timers: Timers;
-  readonly #flow: FlowControl<Pending>;
-  #added = 0;
-  #isScheduled = false;
-
-  constructor(send: (write: Write) => Promise<Committed>, timers: Timers) {
-    this.#send = send;
-    this.#timers = timers;
-    this.#flow = new FlowControl(() => timers.now());
-  }
-
-  add(write: Write): Promise<Committed> {
-    const { subject, operations } = write;
-    return new Promise((resolve, reject) => {
-      const key = subject ?? firstKey(operations);
-      const pending = { key, bytes: requestBytes(operations), write, order: this.#added++, resolve, reject };
-      if (subject === undefined) {
-        const permit = this.#flow.admit(pending);
-        if (permit !== undefined) void this.#start(permit);
-        return;
-      }
-      this.#flow.enqueue(pending);
-      this.#schedule();
-    });
-  }
-
-  #schedule(): void {
-    if (this.#isScheduled || !this.#flow.hasWaiting) return;
-    this.#isScheduled = true;
-    this.#timers.soon(() => {
-      this.#isScheduled = false;
-      for (let permit = this.#flow.next(newBatch()); permit !== undefined; permit = this.#flow.next(newBatch()))
-        void this.#start(permit);
-    });
-  }
-
-  async #start(permit: Permit<Pending>): Promise<void> {
-    const members: Pending[] = [];
-    for (const pending of permit.calls)
-      if (pending.write.caller?.isOver() === true) pending.reject(pending.write.caller.giveUp());
-      else members.push(pending);
-    // Releases come first, so that a waiter that joins in the same batch finds the lock free, and needs no watch.
-    const rank = ({ write }: Pending): number => (write.isIdempotent === true ? 0 : 1);
-    members.sort((a, b) => rank(a) - rank(b) || a.order - b.order);
-    if (members.length > 0) await this.#settle(members, permit);
-    permit.release();
-    this.#schedule();
-  }
-
-  async #settle(members: readonly Pending[], permit: Permit<Pending>): Promise<void> {
-    try {
-      const committed = await this.#send(combine(members));
-      const { succeeded, results } = committed;
-      if (succeeded || members.length === 1) {
-        let at = 0;
-        for (const member of members) {
-          const own = members.length === 1 ? results : results.slice(at, at + member.write.operations.length);
-          at += own.length;
-          permit.received(member, responseBytes(own));
-          member.resolve({ ...committed, results: own });
-        }
-        return;
-      }
-    } catch (error) {
-      if (!(error instanceof StoreRefusedError) || members.length === 1) {
-        for (const { reject } of members) reject(error);
-        return;
-      }
-    }
-    await this.#split(members, permit);
-  }
-
-  /**
-   * The halves are sent one after the other, to keep the order of the calls. Releases need no order, and would take
-   * hundreds of round trips, because all of their comparisons fail when they are retried after a lost response.
-   */
-  async #split(members: readonly Pending[], permit: Permit<Pending>): Promise<void> {
-    const releases = members.filter(({ write }) => write.isIdempotent === true);
-    const others = members.filter(({ write }) => write.isIdempotent !== true);
-    const half = members.length >> 1;
-    const halves = [members.slice(0, half), members.slice(half)];
-    if (others.length === 0) await Promise.all(halves.map((part) => this.#settle(part, permit)));
-    else for (const part of releases.length > 0 ? [releases, others] : halves) await this.#settle(part, permit);
-  }
-}
-
 /** Returns a function that adds a write to a new batch, or returns false if it does not fit. */
-function newBatch(): Combine<Pending> {
+export function newBatch(): (pending: PendingWrite, bytes: number) => boolean {
   const subjects = new Set<string | undefined>();
+  let ownWriter: Writer | undefined;
   let allParts = 0;
   let allBytes = 0;
-  return ({ write: { subject, compares, operations } }, bytes) => {
+  return ({ write: { subject, compares, operations }, writer }, bytes) => {
     const parts = Math.max(compares.length, operations.length);
-    const mayShare = subject !== undefined && !subjects.has(undefined) && !subjects.has(subject);
+    const mayShare =
+      writer === ownWriter && subject !== undefined && !subjects.has(undefined) && !subjects.has(subject);
     const fits = allParts + parts <= BATCH_PARTS_MAX && allBytes + bytes <= BATCH_BYTES_MAX;
     if (subjects.size > 0 && !(mayShare && fits)) return false;
     subjects.add(subject);
+    ownWriter = writer;
     allParts += parts;
     allBytes += bytes;
     return true;
   };
 }
 
-function combine(members: readonly Pending[]): Write {
-  if (members.length === 1) return (members[0] as Pending).write;
+/** Sends the writes of one batch, and settles each of them. Never rejects. */
+export function sendBatch(members: readonly PendingWrite[], permit: Permit<Call>): Promise<void> {
+  // Releases come first, so that a waiter that joins in the same batch finds the lock free, and needs no watch.
+  const rank = ({ write }: PendingWrite): number => (write.isIdempotent === true ? 0 : 1);
+  return settle(
+    members.toSorted((a, b) => rank(a) - rank(b) || a.order - b.order),
+    permit,
+  );
+}
+
+async function settle(members: readonly PendingWrite[], permit: Permit<Call>): Promise<void> {
+  try {
+    const committed = await (members[0] as PendingWrite).writer.send(combine(members));
+    const { succeeded, results } = committed;
+    if (succeeded || members.length === 1) {
+      let at = 0;
+      for (const member of members) {
+        const own = members.length === 1 ? results : results.slice(at, at + member.write.operations.length);
+        at += own.length;
+        permit.received(member, responseBytes(own));
+        member.resolve({ ...committed, results: own });
+      }
+      return;
+    }
+  } catch (error) {
+    if (!(error instanceof StoreRefusedError) || members.length === 1) {
+      for (const { reject } of members) reject(error);
+      return;
+    }
+  }
+  await split(members, permit);
+}
+
+/**
+ * The halves are sent one after the other, to keep the order of the calls. Releases need no order, and would take
+ * hundreds of round trips, because all of their comparisons fail when they are retried after a lost response.
+ */
+async function split(members: readonly PendingWrite[], permit: Permit<Call>): Promise<void> {
+  const releases = members.filter(({ write }) => write.isIdempotent === true);
+  const others = members.filter(({ write }) => write.isIdempotent !== true);
+  const half = members.length >> 1;
+  const halves = [members.slice(0, half), members.slice(half)];
+  if (others.length === 0) await Promise.all(halves.map((part) => settle(part, permit)));
+  else for (const part of releases.length > 0 ? [releases, others] : halves) await settle(part, permit);
+}
+
+function combine(members: readonly PendingWrite[]): Write {
+  if (members.length === 1) return (members[0] as PendingWrite).write;
   const compares: StoreCompare[] = [];
   const operations: StoreOperation[] = [];
   for (const { write } of members) {

@@ -59,8 +59,8 @@ describe('flow control', () => {
     assert.equal(flows.start().length, REQUESTS_MAX);
     flows.add(1_000, (at) => `n/.queue/${at}/`);
     assert.equal(flows.start().length, REQUESTS_MAX);
-    assert.equal(flows.control.admit({ key: 'n/.queue/late/', bytes: 10 }), undefined);
-    assert.notEqual(flows.control.admit({ key: 'n/.lock/a/', bytes: 10 }), undefined);
+    for (const key of ['n/.queue/late/', 'n/.lock/a/']) flows.add(1, () => key);
+    assert.deepEqual(keysOf(flows.start()), ['n/.lock/a/']);
   });
 
   it('sends more bytes at a time while responses are fast, and lets small calls pass large ones', () => {
@@ -77,7 +77,8 @@ describe('flow control', () => {
   it('expects large responses after it has received one', () => {
     const flows = new Flows();
     const call = { key: 'n/large', bytes: 10 };
-    const permit = flows.control.admit(call);
+    flows.control.enqueue(call);
+    const permit = flows.control.next();
     permit?.received(call, MB);
     permit?.release();
     flows.add(10, () => call.key);

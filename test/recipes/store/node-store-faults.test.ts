@@ -7,7 +7,7 @@ import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import type { Timers } from '../../../src/model/ports/timers.ts';
 import { NodeStore } from '../../../src/recipes/store/node-store.ts';
 import type { StoreNode } from '../../../src/recipes/store/node-watches.ts';
-import { putting, reading } from '../../../src/recipes/store/store.ts';
+import { putting, reading, REVOKE_MS } from '../../../src/recipes/store/store.ts';
 
 const DONE = {
   kind: 'done',
@@ -78,11 +78,7 @@ it('a watch survives an election, reports a long outage, and ends when the store
   const { world, store } = setUp(t, [NO_LEADER, NO_LEADER, DONE]);
   const seen: string[] = [];
   const request = { ...reading('a'), startRevision: 1, prevKv: false };
-  store.watch(
-    request,
-    ({ kind }) => seen.push(kind),
-    () => seen.push('outage'),
-  );
+  store.watch(request, ({ kind }) => seen.push(kind), { onOutage: () => seen.push('outage') });
   const loseLeader = async (ms: number): Promise<void> => {
     await world.pass(100);
     world.onEvent({ kind: 'leaderLost' } as NodeEvent);
@@ -114,11 +110,9 @@ it('a watch that is added during an outage reports it, and one that the store ha
   const { world, store } = setUp(t, [DONE]);
   const seen: string[] = [];
   const watch = (startRevision: number): unknown =>
-    store.watch(
-      { ...reading('a'), startRevision, prevKv: false },
-      ({ kind }) => seen.push(kind),
-      () => seen.push('outage'),
-    );
+    store.watch({ ...reading('a'), startRevision, prevKv: false }, ({ kind }) => seen.push(kind), {
+      onOutage: () => seen.push('outage'),
+    });
   watch(7);
   await world.pass(1_000);
   assert.deepEqual(seen.splice(0), ['reconnected']);
@@ -140,7 +134,7 @@ it('a call has its whole limit, and uses its last retry', async (t) => {
   await new Promise(setImmediate);
   assert.equal(outcomes.length, 0);
   world.script = [...Array.from({ length: 5 }, () => NO_LEADER), DONE];
-  void store.revoke('1').then(() => outcomes.push('revoked'));
+  void store.revoke('1', REVOKE_MS).then(() => outcomes.push('revoked'));
   await world.pass(2_000);
   assert.deepEqual(outcomes, ['expired', 'revoked']);
 });

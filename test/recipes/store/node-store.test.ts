@@ -17,10 +17,14 @@ import {
 import { coordination } from '../../../src/recipes.ts';
 import { budget } from '../../budget.ts';
 import { until } from '../../support/until.ts';
+import type { QueuedStore } from '../../../src/recipes/store/queued-store.ts';
 
 const WAIT_MS = 60_000;
 
-async function start(t: TestContext, more: NodeOptions = {}): Promise<{ node: FunkNode; direct: Store; port: Store }> {
+async function start(
+  t: TestContext,
+  more: NodeOptions = {},
+): Promise<{ node: FunkNode; direct: QueuedStore; port: QueuedStore }> {
   const node = new FunkNode({ interface: '127.0.0.1', inMemory: true, bootstrap: true, shards: 8, ...more });
   await node.start();
   await node.ready();
@@ -157,7 +161,7 @@ it('loses no event and fails no call while the application is blocked', async (t
   const batches = watchAll(direct, revision + 1);
   const value = Buffer.alloc(200_000);
   // These 40 MB are several times what the node sends ahead.
-  const writes = Array.from({ length: 100 }, () => direct.txn(performing([putting('k/a', value)]), 2_000, true));
+  const writes = Array.from({ length: 100 }, () => direct.transport.txn(performing([putting('k/a', value)]), 2_000));
   await new Promise(setImmediate);
   const late = direct.read(reading('first'), 2_000);
   block(3_000);

@@ -6,6 +6,8 @@ import { coordination } from '../../../src/recipes.ts';
 import { EtcdCalls } from '../../../src/recipes/store/etcd-calls.ts';
 import { EtcdStore } from '../../../src/recipes/store/etcd-store.ts';
 import { reading } from '../../../src/recipes/store/store.ts';
+import { QueuedStore } from '../../../src/recipes/store/queued-store.ts';
+import { SYSTEM_TIMERS } from '../../../src/io/system-timers.ts';
 
 const CALLS = 1_000;
 const EMPTY = { response: { header: { revision: 1 }, kvs: [], count: 0 } };
@@ -28,7 +30,7 @@ it('starts few waiting reads in each turn, even if all responses arrive together
 
 it('spends no turns on reads that were aborted while they waited', { timeout: 60_000 }, async (t) => {
   t.mock.method(EtcdCalls.prototype, 'call', () => nextTurn(EMPTY));
-  const store = new EtcdStore(() => assert.fail('no connection is needed'));
+  const store = new QueuedStore(new EtcdStore(() => assert.fail('no connection is needed')), SYSTEM_TIMERS);
   let isAborted = false;
   let unsettled = CALLS;
   const caller = { isOver: () => isAborted, giveUp: () => new Error('aborted') };

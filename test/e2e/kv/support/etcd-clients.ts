@@ -21,6 +21,8 @@ import { EtcdStore } from '../../../../src/recipes/store/etcd-store.ts';
 import { putting, reading } from '../../../../src/recipes/store/store.ts';
 import type { LoadClient } from '../../support/kv-load.ts';
 import { testRandom } from '../../support/test-random.ts';
+import { QueuedStore } from '../../../../src/recipes/store/queued-store.ts';
+import { SYSTEM_TIMERS } from '../../../../src/io/system-timers.ts';
 
 const random = testRandom('etcd-clients');
 
@@ -136,7 +138,7 @@ function refusal(code: string, cause: unknown): Error {
 /** Records all of the store's events from a given revision, as a program that uses the recipes would receive them. */
 export class WatchedLog {
   readonly events: KvEvent[] = [];
-  readonly #store: EtcdStore;
+  readonly #store: QueuedStore;
   #end = '';
 
   constructor(
@@ -144,7 +146,10 @@ export class WatchedLog {
     startRevision: number,
     onEvent: (event: KvEvent) => void = () => undefined,
   ) {
-    this.#store = new EtcdStore(() => ({ endpoints: endpoints.map((endpoint) => `http://${endpoint}`) }));
+    this.#store = new QueuedStore(
+      new EtcdStore(() => ({ endpoints: endpoints.map((endpoint) => `http://${endpoint}`) })),
+      SYSTEM_TIMERS,
+    );
     const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
     this.#store.watch({ ...everything, startRevision, prevKv: false }, (outcome) => {
       if (outcome.kind !== 'events') this.#end = JSON.stringify(outcome);
@@ -177,7 +182,7 @@ export class WatchedLog {
  */
 export class RenewedKey {
   readonly name: string;
-  readonly #store: EtcdStore;
+  readonly #store: QueuedStore;
   readonly #ttlMs: number;
   #lease = '';
   /** The earliest time at which the lease may expire. */
@@ -189,7 +194,10 @@ export class RenewedKey {
   readonly problems: string[] = [];
 
   constructor(endpoints: readonly string[], name: string, ttlSeconds: number) {
-    this.#store = new EtcdStore(() => ({ endpoints: endpoints.map((endpoint) => `http://${endpoint}`) }));
+    this.#store = new QueuedStore(
+      new EtcdStore(() => ({ endpoints: endpoints.map((endpoint) => `http://${endpoint}`) })),
+      SYSTEM_TIMERS,
+    );
     this.name = name;
     this.#ttlMs = ttlSeconds * 1_000;
   }
