@@ -276,10 +276,10 @@ describe('tidy: directories', () => {
       .flatMap((file) =>
         importsOf(file.text)
           .filter(({ from }) => !from.startsWith('.'))
-          .filter(({ from }) => !(folderOf(file.path) === 'wire' && PURE_NODE_MODULES.includes(from)))
+          .filter(({ from }) => !(/^src\/(wire\/|base\/crc32c)/.test(file.path) && PURE_NODE_MODULES.includes(from)))
           .map(({ line, from }) => `${file.path}:${line}: ${from}`),
       );
-    none(findings, 'they depend on nothing; wire/ may call node:crypto and node:zlib');
+    none(findings, 'they depend on nothing; wire/ and base/crc32c.ts may call node:crypto and node:zlib');
   });
 
   it('allows each package only in its designated directories', () => {

@@ -1,14 +1,17 @@
-/**
- * CRC-32C (Castagnoli), computed with slicing-by-8. The checksum of `123456789` is e3069283. This is not the polynomial
- * that zlib uses.
- */
+/** CRC-32C (Castagnoli). The checksum of `123456789` is e3069283. This is not the polynomial of `zlib.crc32`. */
+import zlib from 'node:zlib';
 
+/** Bun, Deno and Node.js 26.10 lack this function. */
+const { crc32c: native } = zlib as { crc32c?: (bytes: Uint8Array, seed: number) => number };
+/** For fewer bytes, the call costs more than slicing-by-8 does here. */
+const NATIVE_BYTES_MIN = 96;
 const POLYNOMIAL = 0x82f63b78;
 type Eight<T> = readonly [T, T, T, T, T, T, T, T];
 const [t0, t1, t2, t3, t4, t5, t6, t7] = buildTables() as readonly Uint32Array[] as Eight<Uint32Array>;
 
 /** Returns the checksum of `bytes`. `seed` is the checksum of the preceding data, or 0 at the start. */
 export function crc32c(bytes: Uint8Array, seed = 0): number {
+  if (bytes.length >= NATIVE_BYTES_MIN && native !== undefined) return native(bytes, seed >>> 0);
   let crc = ~seed;
   let i = 0;
   const whole = bytes.length - (bytes.length % 8);
