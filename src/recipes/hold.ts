@@ -77,6 +77,19 @@ export class Hold implements Term, AsyncDisposable {
     this.#deps.onRemoved?.();
   }
 
+  /**
+   * Releases the hold by a write of the caller's, which deletes the key and resolves with whether it still existed.
+   * If this rejects, `release` is still needed.
+   * @internal
+   */
+  async releaseBy(write: () => Promise<boolean>): Promise<void> {
+    const { signal } = this.#deps.session;
+    this.#unguard();
+    if (!(await write())) throw signal.aborted ? signal.reason : toLostError(this);
+    this.#isReleased = true;
+    this.#deps.onRemoved?.();
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release();
   }

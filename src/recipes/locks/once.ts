@@ -8,7 +8,7 @@ import { type Hold, toLostError, type Term } from '../hold.ts';
 import { formatProblem, formatResult, parseOnceRecord } from './once-record.ts';
 import { sharedTimer } from './shared-timers.ts';
 import { takeTurn } from './wait-queue.ts';
-import { created, isLeaseNotFound, putting, reading } from '../store/store.ts';
+import { created, deleting, isLeaseNotFound, putting, reading } from '../store/store.ts';
 import { WAIT_CHECKS, Waiting, type WaitOptions } from '../waiting.ts';
 
 const EXPIRY_MS_MIN = 1_000;
@@ -49,6 +49,7 @@ export async function once<Result>(
 ): Promise<OnceResult<Result>> {
   const keyPrefix = context.keyPrefix('once', name);
   const doneKey = `${keyPrefix}done`;
+  const line = `${keyPrefix}line/`;
   const what = `once ${name}`;
   const waiting = new Waiting(context, options);
   const toResult = (record: Uint8Array, ranHere: boolean): OnceResult<Result> => {
@@ -69,7 +70,7 @@ export async function once<Result>(
   const onRead = (done: KeyValue | undefined, token: Revision): void => {
     checkedToken = done === undefined ? token : undefined;
   };
-  const waiter = { what, name, keyPrefix: `${keyPrefix}line/`, value: context.me, alsoRead: { key: doneKey, onRead } };
+  const waiter = { what, name, keyPrefix: line, value: context.me, alsoRead: { key: doneKey, onRead } };
   const turn = await takeTurn(context, waiter, options, waiting);
   let mustRun = false;
   // The caller gets the error if the job outlasts the node.
@@ -78,7 +79,8 @@ export async function once<Result>(
     const meanwhile = checkedToken === turn.token ? undefined : await readResult();
     if (meanwhile !== undefined) return meanwhile;
     mustRun = true;
-    return toResult(await run(context, job, turn, doneKey, options?.expireAfterMs), true);
+    const record = await run(context, job, turn);
+    return toResult(await writeRecord(context, turn, { doneKey, line }, record, options?.expireAfterMs), true);
   } finally {
     endWork();
     await (mustRun ? turn.release() : waiting.cleanUp(turn.release()));
@@ -86,13 +88,7 @@ export async function once<Result>(
 }
 
 /** Resolves with the job's record. It is written whatever the job returns, because the job would otherwise run again. */
-async function run(
-  context: Context,
-  job: OnceJob<unknown>,
-  turn: Hold,
-  doneKey: string,
-  expireAfterMs: number | undefined,
-): Promise<Uint8Array> {
+async function run(context: Context, job: OnceJob<unknown>, turn: Hold): Promise<Uint8Array> {
   let record: Uint8Array;
   try {
     const returned = await job(turn);
@@ -104,14 +100,17 @@ async function run(
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
   if (!turn.held()) throw toLostError(turn);
-  return await writeRecord(context, turn, doneKey, record, expireAfterMs);
+  return record;
 }
 
-/** Resolves with the record, or with the reason that was stored instead because the store refused it. */
+/**
+ * Stores the record and ends the turn in one write. Resolves with the record, or with the reason that was stored
+ * instead because the store refused it.
+ */
 async function writeRecord(
   context: Context,
   turn: Hold,
-  doneKey: string,
+  { doneKey, line }: { readonly doneKey: string; readonly line: string },
   record: Uint8Array,
   expireAfterMs: number | undefined,
 ): Promise<Uint8Array> {
@@ -121,9 +120,10 @@ async function writeRecord(
   let timers = 1;
   for (;;) {
     try {
-      const operations = [putting(doneKey, value, lease)];
-      if ((await context.commit({ compares, operations, subject: doneKey })).succeeded) return value;
-      throw toLostError(turn);
+      const operations = [putting(doneKey, value, lease), deleting(turn.key)];
+      // It has the waiters' subject, because one that joined earlier in the same revision would miss the deletion.
+      await turn.releaseBy(async () => (await context.commit({ compares, operations, subject: line })).succeeded);
+      return value;
     } catch (error) {
       if (expireAfterMs !== undefined && isLeaseNotFound(error)) {
         // The timer expired or was revoked before the write reached the store, which would have deleted the record too.

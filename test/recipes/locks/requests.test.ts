@@ -56,15 +56,15 @@ describe('processes that keep waiting for a lock', () => {
 });
 
 describe('once', () => {
-  it('takes four requests, of which concurrent calls share all but the first', async () => {
+  it('takes three requests, of which concurrent calls share all but the first', async () => {
     await using world = new FakeWorld();
     const { shared, context } = world.start();
     await context.session();
     world.store.requests = 0;
     await shared.once('alone', () => '');
-    assert.equal(world.store.requests, 4);
+    assert.equal(world.store.requests, 3);
     await Promise.all(upTo(30).map((at) => shared.once(`${at}`, () => '')));
-    assert.equal(world.store.requests, 4 + 30 + 3);
+    assert.equal(world.store.requests, 3 + 30 + 2);
   });
 
   it('does not repeat a job that completes between its first read and its turn', async (t) => {
