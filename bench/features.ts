@@ -116,7 +116,7 @@ await inOwnNetwork(async () => {
   print(`|${'---|'.repeat(head.length)}`);
   const results: Result[] = [];
   for (const row of rows) {
-    const place = row.through === 'embedded' ? 'embedded' : 'remote';
+    const place = row.through === 'embedded' || row.through === 'follower' ? row.through : 'remote';
     const contenders: Contender[] = [
       { worker: systems.current[place], side: 'funknode' },
       { worker: row.peer.place === 'peer' ? systems.peer : systems.current[row.peer.place], side: 'peer' },

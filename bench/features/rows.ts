@@ -5,7 +5,8 @@ import * as recipes from './recipes.ts';
 import * as store from './store.ts';
 import { LARGE, SMALL, type Workload } from './trial.ts';
 
-type Interface = 'embedded' | 'remote' | 'gRPC' | 'HTTP' | 'etcd port' | 'funkctl';
+/** `embedded` is the application whose node leads, and `follower` is one whose node does not. */
+type Interface = 'embedded' | 'follower' | 'remote' | 'gRPC' | 'HTTP' | 'etcd port' | 'funkctl';
 
 /** The numbers of callers with which each interface is measured. */
 type Callers = Partial<Record<Interface, number[]>>;
@@ -14,7 +15,7 @@ type Callers = Partial<Record<Interface, number[]>>;
 interface Peer {
   readonly name: string;
   /** The process that runs the workload. A floor that uses funknode runs in one of this build's processes. */
-  readonly place: 'peer' | 'embedded' | 'remote';
+  readonly place: 'peer' | 'embedded' | 'follower' | 'remote';
   readonly workload: Workload;
 }
 
@@ -91,6 +92,7 @@ const BOTH = [64, 1];
 const MANY = [64];
 const ONE = [1];
 const BARE_HTTP = peer('Bare HTTP server', cluster.http('bareWeb', 1));
+const FOLLOWER_PUT: Peer = { ...nodeKv('put'), place: 'follower' };
 const HASH = peer('MD5 of a key', cluster.hashKey);
 const httpProxy = (bytes?: number): Peer => peer('Bare HTTP proxy', cluster.http('webProxy', 0, bytes));
 
@@ -113,6 +115,8 @@ export const ROWS: readonly Row[] = [
   ...locks('Semaphore: 8 permits', { remote: MANY }, 1, 8),
   ...rows('Counter', { embedded: MANY, remote: BOTH }, recipes.counter, peer('Redis', recipes.redisCounter)),
   ...rows('`once()`', { embedded: MANY, remote: ONE }, recipes.once, peer('Redis', recipes.redisOnce)),
+  ...rows('`once()`', { follower: ONE }, recipes.once, FOLLOWER_PUT),
+  ...rows('Queue: put until `work()` has it', { follower: ONE }, recipes.deliver(recipes.work), FOLLOWER_PUT),
   ...queue('Queue: put', { embedded: MANY, remote: MANY }, recipes.enqueue),
   ...queue('Queue: put until `work()` has it', { remote: ONE }, recipes.deliver),
   ...queue('Queue: drain 2,000 with `work()`', { embedded: [32], remote: [32] }, draining(2_000, 2_000)),

@@ -48,6 +48,8 @@ export class Worker {
 interface BuildWorkers {
   /** The application that leads a cluster of three embedded voters. */
   readonly embedded: Worker;
+  /** Another of those applications. */
+  readonly follower: Worker;
   /** A client of three `funknode` programs, and of the applications' services. */
   readonly remote: Worker;
 }
@@ -75,8 +77,10 @@ function leaderFirst(server: KvServer | undefined, kind: 'address' | 'management
 }
 
 async function startBuild(rows: readonly Row[], build: Build, isBeside: boolean): Promise<[BuildWorkers, Target]> {
-  const needsNodes = rows.some(({ through }) => through !== 'embedded');
-  const needsApplications = rows.some(({ through, name }) => through === 'embedded' || /^(Routing|Query)/.test(name));
+  const needsNodes = rows.some(({ through }) => through !== 'embedded' && through !== 'follower');
+  const needsApplications = rows.some(
+    ({ through, name }) => /embedded|follower/.test(through) || /^(Routing|Query)/.test(name),
+  );
   const nodes = needsNodes ? await startFunknodes(isBeside ? { main: build.funknode } : {}) : undefined;
   const hosts = needsApplications ? times(3, (at) => `127.0.${isBeside ? 4 : 3}.${at + 1}`) : [];
   const addresses = { etcd: leaderFirst(nodes, 'address'), management: leaderFirst(nodes, 'managementAddress') };
@@ -88,8 +92,8 @@ async function startBuild(rows: readonly Row[], build: Build, isBeside: boolean)
     const start = at === 0 ? { bootstrap: true } : { join: `${hosts[0]}:7946` };
     return Worker.start({ ...target, etcd: [clientEndpoint], node: { ...node, ...start } });
   });
-  const [remote, embedded] = await Promise.all([needsNodes && Worker.start(target), ...applications]);
-  return [{ embedded, remote } as BuildWorkers, target];
+  const [remote, embedded, follower] = await Promise.all([needsNodes && Worker.start(target), ...applications]);
+  return [{ embedded, follower, remote } as BuildWorkers, target];
 }
 
 async function startRedis(port: number): Promise<void> {
