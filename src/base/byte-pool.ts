@@ -25,3 +25,20 @@ export class BytePool {
     return new Uint8Array(this.#block, this.#used - size, size);
   }
 }
+
+/** Larger buffers are rare, and are not kept. */
+const SCRATCH_BYTES_MAX = 1024 * 1024;
+
+/**
+ * Provides memory for a message that is copied before the next one is built. Large buffers cause full garbage
+ * collections, however briefly they are used.
+ */
+export class Scratch {
+  #bytes: Uint8Array = new Uint8Array(0);
+
+  take(size: number): Uint8Array {
+    if (size > SCRATCH_BYTES_MAX) return new Uint8Array(size);
+    if (size > this.#bytes.length) this.#bytes = new Uint8Array(Math.min(SCRATCH_BYTES_MAX, 2 * size));
+    return this.#bytes;
+  }
+}

@@ -13,6 +13,12 @@ describe('base utilities', () => {
     assert.equal(crc32c(utf8('123456789')).toString(16), 'e3069283');
     const whole = utf8('a longer text that spans more than one slice of eight bytes');
     assert.equal(crc32c(whole.subarray(11), crc32c(whole.subarray(0, 11))), crc32c(whole));
+    // Long inputs may use the runtime's implementation, and single bytes never do.
+    const long = Uint8Array.from({ length: 1_000 }, (_, at) => at * 7).subarray(3);
+    assert.equal(
+      crc32c(long, 0xfedc_ba98),
+      long.reduce((sum, byte) => crc32c(Uint8Array.of(byte), sum), 0xfedc_ba98),
+    );
   });
 
   it('round-trips integers and rejects truncated input', async () => {

@@ -84,13 +84,14 @@ export class MessageReader {
 
   /**
    * Ensures space for `count` more bytes. The buffer grows fourfold, up to the message size, so that memory use depends
-   * on the data received and not on the announced length.
+   * on the data received and not on the announced length. Its last step is a whole one, which saves a copy.
    */
   #own(count: number): void {
     if (this.#isOwn && this.#end + count <= this.#bytes.length) return;
     const needed = this.unread + count;
-    const spare = this.missing >= count ? Math.min(this.missing - count, 3 * needed) : needed;
-    const renewed = Buffer.allocUnsafeSlow(needed + spare);
+    let size = this.missing >= count ? this.unread + this.missing : 2 * needed;
+    while (size > 4 * needed) size = Math.ceil(size / 4);
+    const renewed = Buffer.allocUnsafeSlow(size);
     this.#end = this.#bytes.copy(renewed, 0, this.#at, this.#end);
     this.#at = 0;
     this.#bytes = renewed;

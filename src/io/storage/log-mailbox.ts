@@ -10,7 +10,8 @@ import type { LogReply, LogRequest } from './disk-log-messages.ts';
 
 /** The number of slots, which exceeds the number of batches that Raft has in flight. */
 const SLOTS = 4;
-export const PAYLOAD_BYTES_MAX: number = 128 * 1024;
+/** A slot holds two full entries of client writes. Memory that is never written is not resident. */
+export const PAYLOAD_BYTES_MAX: number = 1_088 * 1024;
 /** The numeric fields in a slot. The request fields come first, followed by the reply fields. */
 const FIELD = { id: 0, size: 1, records: 2, first: 3, count: 4, term: 5, commit: 6, bytes: 7, syncMs: 8 } as const;
 const FIELDS = 9;

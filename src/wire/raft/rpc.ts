@@ -98,7 +98,7 @@ export function isEncodedStoreTraffic(bytes: Uint8Array): boolean {
   return kind === appendReq || kind === appendOk || kind === readIndexReq || kind === readIndexResp;
 }
 
-export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8Array {
+export function encodeRaftMessage(message: RaftMessage, pool?: Pick<BytePool, 'take'>): Uint8Array {
   const size = estimateMessageSize(message);
   const writer = new ByteWriter(pool?.take(size) ?? size)
     .u8(FORMAT)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogReply, LogRequest } from '../../../src/io/storage/disk-log-messages.ts';
 import { encodePersistBatch } from '../../../src/io/storage/disk-log-wal.ts';
-import { LogMailbox } from '../../../src/io/storage/log-mailbox.ts';
+import { LogMailbox, PAYLOAD_BYTES_MAX } from '../../../src/io/storage/log-mailbox.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
 import type { PersistBatch } from '../../../src/model/cluster/log.ts';
 
@@ -25,7 +25,7 @@ describe('the log mailbox', () => {
     const requests: LogRequest[] = [
       append(1),
       append(2, 100, { hardState: { term, vote: null } }),
-      append(3, 200_000),
+      append(3, PAYLOAD_BYTES_MAX + 1),
       append(4, 100, { truncateFrom: 5 as LogIndex }),
       append(5),
       append(6),

@@ -44,6 +44,7 @@ import { Snapshots, type SnapshotsContext } from './snapshots.ts';
 import { ChecksumExchange, type StateChecksumsContext } from './state-checksums.ts';
 import { type Continuation, StoreBacklog } from './store-backlog.ts';
 import { applyEntry, unreadableEntry, unreadableSnapshot } from './unreadable-state.ts';
+import { Scratch } from '../../../base/byte-pool.ts';
 
 /** The peer messages that {@link Replica.onPeerMessage} accepts. */
 export type ReplicaMessage = Exclude<
@@ -59,7 +60,7 @@ export interface KnownLeader {
 
 type ReplicaContext = Pick<
   BaseContext,
-  'config' | 'hasChanged' | 'hasOnlyStoreTraffic' | 'nextRequestId' | 'pool' | 'random' | 'router' | 'timing'
+  'config' | 'hasChanged' | 'hasOnlyStoreTraffic' | 'nextRequestId' | 'random' | 'router' | 'timing'
 > &
   SnapshotsContext &
   StateChecksumsContext & {
@@ -102,6 +103,8 @@ export class Replica {
   #self: MemberId | undefined;
   #consensus: Consensus | undefined;
   #sharedLog: EtcdLog | undefined;
+  /** The router copies each message into its frame. */
+  readonly #scratch: Scratch = new Scratch();
   #followedLeader: KnownLeader = { leader: undefined, term: NO_TERM };
   #diskSpace: DiskSpace = 'enough';
   #isRaftShutDown = false;
@@ -538,12 +541,12 @@ export class Replica {
         return;
       case 'send': {
         this.messagesSent += 1;
-        const { router, pool } = this.#context;
+        const { router } = this.#context;
         const { to, message } = effect;
         // The leader lease ends with this message, which the sharding core must learn in the same turn.
         if (message.kind === 'timeoutNow') this.#context.hasOnlyStoreTraffic = false;
         const when = effect.when ?? router.periodicMode(to, now);
-        router.send(to, { kind: 'raft', bytes: encodeRaftMessage(message, pool) }, effects, when);
+        router.send(to, { kind: 'raft', bytes: encodeRaftMessage(message, this.#scratch) }, effects, when);
         return;
       }
       case 'commit':
