@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { InvalidArgumentError } from '../base/arguments.ts';
 import { backoffMs, withJitter } from '../base/backoff.ts';
+import { SystemRandom } from '../io/system-random.ts';
 import type { Revision } from '../model/kv/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import { parseTaskNumber, type TaskSetInfo } from '../model/workloads/task-sets.ts';
@@ -32,6 +33,7 @@ const RETRY_MS_MAX = 400;
 const UNDECLARED_MS = 1_000;
 /** With this suffix, a claim sorts after that of its run, and before that of every later run. */
 const REVOKED = '+';
+const RANDOM: SystemRandom = new SystemRandom();
 
 export interface TaskSource {
   readonly kv: TaskKv;
@@ -256,7 +258,7 @@ export class TaskEditor {
       const result = await attempt(timers.now() - startedAt);
       const leftMs = startedAt + timeoutMs - timers.now();
       if (result !== undefined || leftMs <= 0) return result;
-      const delayMs = withJitter(backoffMs(retries, RETRY_MS, RETRY_MS_MAX), Math.random());
+      const delayMs = withJitter(backoffMs(retries, RETRY_MS, RETRY_MS_MAX), RANDOM.next());
       await sleep(Math.min(delayMs, leftMs), signal, timers);
     }
   }

@@ -26,6 +26,7 @@ import type { TaskInfo__Output } from '../../../gen/funk/v1/TaskInfo.ts';
 import type { TaskSetsResponse } from '../../../gen/funk/v1/TaskSetsResponse.ts';
 import type { TasksRequest__Output } from '../../../gen/funk/v1/TasksRequest.ts';
 import type { TasksResponse } from '../../../gen/funk/v1/TasksResponse.ts';
+import { remainingMsUntil } from '../../../io/deadlines.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { Refusal } from '../../../model/security/access.ts';
 import { TASK_JSON_BYTES_MAX } from '../../../model/workloads/task-requests.ts';
@@ -133,7 +134,7 @@ export const pauseTask: Handler<TaskChangeResponse> = async (context, call) => {
   const changed = !(await requirePauseOrTask(context, reader, key));
   const editor = editorOf(context, reader);
   // A process that does not respond delays each check of the whole set.
-  const leftMs = Number(call.deadline) - Date.now() - RESPONSE_MS - (key === undefined ? PROCESS_TIMEOUT_MS : 0);
+  const leftMs = remainingMsUntil(call.deadline) - RESPONSE_MS - (key === undefined ? PROCESS_TIMEOUT_MS : 0);
   const options = { timeoutMs: Math.min(PAUSE_TIMEOUT_MS, leftMs), signal: call.signal };
   const isIdle = (): Promise<boolean> => readerOf(context, call).isIdle();
   if (await (key === undefined ? editor.pauseSet(isIdle, options) : editor.pause(key, options))) return { changed };
