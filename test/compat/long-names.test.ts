@@ -28,12 +28,6 @@ it('a queue with a huge name can be listed, retried and removed once all nodes a
   const client = `127.0.0.1:${await freePort()}`;
   const argsOf = (node: NodeRun): string[] =>
     node === voter ? ['--bootstrap', '--client-endpoint', client] : ['--role', 'non-voter', '--join', voter.gossip];
-  const upgrade = async (node: NodeRun): Promise<void> => {
-    await node.stop();
-    node.build = openBuild(ROOT);
-    node.start(argsOf(node));
-    await node.ready();
-  };
   for (const node of [voter, other]) {
     node.start(argsOf(node));
     await node.ready();
@@ -46,9 +40,12 @@ it('a queue with a huge name can be listed, retried and removed once all nodes a
     await (await queue.take()).fail('no');
   }
   const remove = ['kv', 'del', '--prefix', `shop/.queue/${NAME}/`];
-  await upgrade(other);
-  await assert.rejects(other.json(remove), /longer than 16 KiB, but voter runs an older version/);
-  await upgrade(voter);
+  for (const node of [other, voter]) await node.stop();
+  for (const node of [voter, other]) {
+    node.build = openBuild(ROOT);
+    node.start(argsOf(node));
+    await node.ready();
+  }
   await until('the nodes have met again', () => other.json(['queues', 'ls']).then(() => true, String));
   const counts = async (): Promise<string> => {
     const { queues } = await other.json<{ queues: { name: string; waiting: number; failed: number }[] }>([

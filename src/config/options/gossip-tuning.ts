@@ -262,7 +262,7 @@ const PROFILES: ReadonlyMap<SwimProfile, SerfConfig> = new Map(
 );
 
 export const TUNING_OPTIONS: OptionTable<TuningValues> = {
-  profile: option(choice(['lan', 'wan', 'local']).default('lan'), {
+  profile: option(choice(['lan', 'wan', 'local']).orInput('string').default('lan'), {
     group: 'Gossip',
     text: 'gossip timing profile: "lan" for a single site, "wan" for geographically distant sites, or "local" for a single machine',
     expected: 'lan, wan or local',
@@ -287,7 +287,8 @@ export const TUNING_OPTIONS: OptionTable<TuningValues> = {
 };
 
 function tuningSwitch(isOn: boolean, text: string): Option<boolean> {
-  return switchOption(isOn, { group: 'Gossip', isAdvanced: true, text });
+  const { schema, meta } = switchOption(isOn, { group: 'Gossip', isAdvanced: true, text });
+  return option(schema.orInput('string'), meta);
 }
 
 function numeric(tunable: Tunable): Option<number | undefined> {
