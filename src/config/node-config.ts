@@ -4,7 +4,6 @@ import { checkCall, fields } from '../base/arguments.ts';
 import { mayContainSecret, unlessSecret } from '../base/secret-text.ts';
 import { DEFAULT_TIMING } from '../model/cluster/timing-steps.ts';
 import { validateShardingConfig, warnShardingConfig } from '../core/sharding/config.ts';
-import type { HandlerSpec } from '../model/gossip/handler-spec.ts';
 import { isLoopback } from '../model/endpoint.ts';
 import type { NodeKind } from '../model/node/node-state.ts';
 import { firstInterface } from './address-wait.ts';
@@ -50,7 +49,7 @@ import { etcdTlsProblems } from './options/etcd-tls.ts';
 import type { NodeOptions, OptionKey, OptionValues } from './option-types.ts';
 import type { EndpointConfig, EndpointName, NodeConfig } from './resolved-config.ts';
 
-export { ConfigError, type EndpointConfig, type EndpointName, type HandlerSpec, type NodeConfig, type NodeOptions };
+export { ConfigError, type EndpointConfig, type EndpointName, type NodeConfig, type NodeOptions };
 
 /**
  * Context for programs that read options from flags, the environment and files, such as where each option came from.

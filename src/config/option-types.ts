@@ -428,20 +428,20 @@ export interface TuningOptions {
    * Gossip timing profile: "lan" for a single site, "wan" for geographically distant sites, or "local" for a single
    * machine. Accepts lan, wan or local. Default: lan.
    */
-  readonly profile?: 'lan' | 'wan' | 'local' | undefined;
+  readonly profile?: 'lan' | 'wan' | 'local' | string | undefined;
   /** Do not compute or send network coordinates. Default: false. */
-  readonly disableCoordinates?: boolean | undefined;
+  readonly disableCoordinates?: boolean | string | undefined;
   /** Do not fall back to a TCP probe when a member does not respond over UDP. Default: false. */
-  readonly disableTcpPings?: boolean | undefined;
+  readonly disableTcpPings?: boolean | string | undefined;
   /**
    * Only warn about a duplicate node name, instead of letting the members vote on which node keeps the name. Default:
    * false.
    */
-  readonly disableNameResolution?: boolean | undefined;
+  readonly disableNameResolution?: boolean | string | undefined;
   /** Reject members whose names contain characters other than letters, digits, dashes and dots. Default: false. */
-  readonly validateNodeNames?: boolean | undefined;
+  readonly validateNodeNames?: boolean | string | undefined;
   /** Compress gossip messages when that makes them smaller. Default: true. */
-  readonly gossipCompression?: boolean | undefined;
+  readonly gossipCompression?: boolean | string | undefined;
   /**
    * Interval between gossip probes, each of which checks one member for failure; for the leader's pings, see
    * `livenessInterval`. Accepts a duration from 10ms to 600s. Default: 1s with `profile` lan, 5s with "wan", or 1s with

@@ -14,7 +14,7 @@ import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../config/
 import type { AnyLogger } from '../model/ports/logger.ts';
 import type { FunkNode, FunkNodeHooks } from '../node/library/funk-node.ts';
 import { OPTION_KEYS, optionMeta } from '../config/option-table.ts';
-import { type TestClusterOptionKey } from '../config/option-types.ts';
+import type { TestClusterOptionKey } from '../config/option-types.ts';
 
 /**
  * The maximum cluster size. It is limited because all nodes share one thread, and the startup cost grows faster than

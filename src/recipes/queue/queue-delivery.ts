@@ -4,7 +4,7 @@ import type { Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.t
 import { asideName, BACK_OFF } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { LostError, WorkFailedError } from '../errors.ts';
-import { type ErrorListener } from '../failure-reports.ts';
+import type { ErrorListener } from '../failure-reports.ts';
 import { isOutage } from '../store/outage-retry.ts';
 import { undoClaim } from './queue-claims.ts';
 import type { Seat } from './queue-isolation.ts';
