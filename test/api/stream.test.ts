@@ -52,7 +52,7 @@ it('lets rxjs read the streams of readers and recipes', async () => {
   assert.equal(await firstValueFrom(reader.leaders()), node.id);
   assert.equal(await firstValueFrom(reader.memberLists().pipe(map(({ length }) => length))), 1);
   assert.deepEqual(await firstValueFrom(from(recipes.track('web'))), []);
-  await using mirror = await recipes.sync('flags/');
+  using mirror = await recipes.sync('flags/');
   const streams = [reader.clusterStates(), reader.shardMaps(), reader.endpointChanges(), mirror.changes()];
   for (const stream of [...streams, recipes.leaders('a'), recipes.health(), recipes.observe('a')])
     assert.ok(isObservable(stream) && Symbol.asyncIterator in stream);

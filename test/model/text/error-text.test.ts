@@ -79,10 +79,10 @@ describe('errorMessage', () => {
     assert.match(errorMessage(endless(1)), /level 12\.$/);
   });
 
-  it('stays within its limit for any value', () => {
+  it('stays within its limit for any value', async () => {
     const value = fc.anything({ key: fc.constantFrom('message', 'code', 'cause', 'errors', 'name'), withBigInt: true });
     const fits = (thrown: unknown, charsMax: number): boolean => errorMessage(thrown, charsMax).length <= charsMax;
-    fc.assert(fc.property(value, fc.integer({ min: 1, max: 80 }), fits), { seed: TEST_SEED, numRuns: 1_000 });
+    await fc.assert(fc.property(value, fc.integer({ min: 1, max: 80 }), fits), { seed: TEST_SEED, numRuns: 1_000 });
   });
 });
 
