@@ -63,7 +63,7 @@ export async function writeInOrder(
 export async function writeInTurn(context: Context, turn: Turn<LaneWrite>, write: OrderedWrite): Promise<Committed> {
   for (;;) {
     if (turn.outage !== undefined) throw turn.outage;
-    // The session's flow control already limits the bytes in flight.
+    // The store's flow control already limits the bytes in flight.
     const after = turn.begin(0);
     if (after === undefined) {
       await turn.changed();

@@ -118,7 +118,10 @@ function writeRequest(out: ByteWriter, request: KeyRequest): void {
   out.u8(KEY_REQUESTS.indexOf(request.kind));
   if (request.kind === 'read') return writeQuery(out.bool(request.consistency === 'stale'), request.query);
   if (request.kind === 'store')
-    return writeStoreOperation(out.bool(request.consistency === 'stale'), request.operation);
+    return writeStoreOperation(
+      out.bool(request.consistency === 'stale').bool(request.mayRegress === true),
+      request.operation,
+    );
   const { mutation, session: mark } = request;
   writeMutation(out, mutation);
   out.bool(mark !== undefined);
@@ -137,7 +140,8 @@ function readRequest(reader: ByteReader): KeyRequest {
   }
   const consistency = reader.bool() ? 'stale' : 'linearizable';
   if (kind === 'read') return { kind, consistency, query: readQuery(reader) };
-  return { kind: 'store', consistency, operation: readStoreOperation(reader, 0, NO_LIMITS.parts) };
+  const regress = reader.bool() && ({ mayRegress: true } as const);
+  return { kind: 'store', consistency, ...regress, operation: readStoreOperation(reader, 0, NO_LIMITS.parts) };
 }
 
 /** The bytes of the values are views into the batch. */

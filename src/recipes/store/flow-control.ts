@@ -91,13 +91,19 @@ class ByteWindow {
   }
 }
 
+type CallClass = 'writes' | 'others';
+type Windows = Readonly<Record<'small' | 'uploads' | 'downloads', ByteWindow>>;
+
+function createWindows(): Windows {
+  return { small: new ByteWindow(), uploads: new ByteWindow(), downloads: new ByteWindow() };
+}
+
 export class FlowControl<T extends Call> {
   readonly #now: () => number;
   /** The groups that have calls, in the order of their turns. */
   readonly #groups: Map<string, Group<T>> = new Map();
-  readonly #small: ByteWindow = new ByteWindow();
-  readonly #uploads: ByteWindow = new ByteWindow();
-  readonly #downloads: ByteWindow = new ByteWindow();
+  /** Without a quorum, writes keep their permits for as long as their lease, and reads must still time out. */
+  readonly #windows: Readonly<Record<CallClass, Windows>> = { writes: createWindows(), others: createWindows() };
   /** The expected size of a response, for each flow whose responses have been large. */
   readonly #estimates: Map<string, number> = new Map();
   readonly #waiting = { writes: 0, others: 0 };
@@ -200,8 +206,9 @@ export class FlowControl<T extends Call> {
   #chargeFor(flow: Flow<T>, call: T): Charge<T> {
     const expected = Math.ceil(this.#estimates.get(flow.name) ?? 0);
     const bytes = call.bytes + expected;
-    const large = expected > call.bytes ? this.#downloads : this.#uploads;
-    return { call, flow, bytes, window: bytes > SMALL_BYTES_MAX ? large : this.#small };
+    const { small, uploads, downloads } = this.#windows[classOf(call)];
+    const large = expected > call.bytes ? downloads : uploads;
+    return { call, flow, bytes, window: bytes > SMALL_BYTES_MAX ? large : small };
   }
 
   #flowOf(call: T): Flow<T> {
@@ -214,7 +221,7 @@ export class FlowControl<T extends Call> {
   }
 }
 
-function classOf({ isWrite }: Call): 'writes' | 'others' {
+function classOf({ isWrite }: Call): CallClass {
   return isWrite === true ? 'writes' : 'others';
 }
 

@@ -38,6 +38,14 @@ class Flows {
 const keysOf = (permits: readonly Permit<Call>[]): unknown[] => permits.map(({ calls }) => calls[0]?.key);
 
 describe('flow control', () => {
+  it('lets a read pass writes that have filled their window', () => {
+    const flows = new Flows();
+    for (let at = 0; at < 400; at++)
+      flows.control.enqueue({ key: `n/.k${'a'.repeat(at)}/x/`, bytes: 3_000, isWrite: true });
+    assert.ok(flows.start().length < 400);
+    assert.notEqual(flows.control.admit({ key: 'n/.lock/a/', bytes: 10 }), undefined);
+  });
+
   it('sends the calls of a flow in order, and lets flows and groups take turns', () => {
     const flows = new Flows();
     flows.add(3, (at) => `n/.queue/a/items/${at}/x`);

@@ -43,7 +43,7 @@ function changesUsers({ requests }: KvRequests): boolean {
 
 /** Every node needs to read users in order to check its callers' permissions. */
 function readsUsers({ requests }: KvRequests): boolean {
-  return requests.every(({ request }) => request.kind === 'readAuth');
+  return requests.length > 0 && requests.every(({ request }) => request.kind === 'readAuth');
 }
 
 function requiredRole(message: PeerMessage): NodeKind {
