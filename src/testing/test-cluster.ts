@@ -1,5 +1,5 @@
 /** A cluster that runs inside the test process, and the faults that the test can inject into it. */
-import { checkCall, InvalidArgumentError, kind, optional, text, wholeNumber } from '../base/arguments.ts';
+import { booleanValue, checkCall, InvalidArgumentError, kind, optional, text, wholeNumber } from '../base/arguments.ts';
 import { SeededRandom } from '../base/random.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { optionFields } from '../io/option-fields.ts';
@@ -214,10 +214,20 @@ export class TestCluster implements AsyncDisposable {
    * Less than an hour is simulated in full. A longer advance is faster, because it jumps from one alarm, scheduled run,
    * delayed queue item or end of a task's `sleep` or restart delay to the next. Timeouts and idle times do not count the jumps.
    */
-  async advance(ms: number): Promise<void> {
-    checkCall({ ms: wholeNumber(0, ADVANCE_MS_MAX) }, ms);
+  async advance(
+    ms: number,
+    options: {
+      /** Whether to jump. Default: true from an hour on. */
+      readonly jump?: boolean | undefined;
+    } = {},
+  ): Promise<void> {
+    checkCall(
+      { ms: wholeNumber(0, ADVANCE_MS_MAX), options: optionFields({ jump: optional(booleanValue) }) },
+      ms,
+      options,
+    );
     this.#checkRunning();
-    if (ms >= SIMULATED_MS_MAX) await new TimeJumps(this.#state, this.#schedules).advance(ms);
+    if (options.jump ?? ms >= SIMULATED_MS_MAX) await new TimeJumps(this.#state, this.#schedules).advance(ms);
     else await this.#clock.skip(this.#clock.sleep(ms));
   }
 

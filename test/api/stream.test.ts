@@ -14,7 +14,7 @@ for (const thread of ['caller', 'own'] as const)
   it(`delivers everything to streams that were taken before start (thread: ${thread})`, async () => {
     await using node = new FunkNode({ ...SETTINGS, thread });
     const { states, members, endpoints } = node.streams;
-    const reported = ['Invalid'];
+    const reported = ['Invalid', 'Starting'];
     node.subscribe((event) => event.kind === 'stateChanged' && reported.push(event.to));
     const seen = Promise.all([lastValueFrom(states.pipe(toArray())), Array.fromAsync(states)]);
     const lists = Array.fromAsync(members);

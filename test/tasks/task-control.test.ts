@@ -297,6 +297,8 @@ describe('sleep', () => {
     assert.equal(counts.steps, 5);
     await cluster.advance(HOUR_MS);
     assert.equal(counts.steps, 125);
+    await cluster.advance(HOUR_MS - 60_000, { jump: true });
+    assert.equal(counts.steps, 243);
   });
 
   it('lets a jump wait for a step that takes real time, also beside entities', async (t) => {

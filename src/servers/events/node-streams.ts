@@ -200,6 +200,8 @@ class StreamFeed {
   #publishValue(event: NodeEvent): void {
     switch (event.kind) {
       case 'stateChanged':
+        // No event announces the first state.
+        if (this.#state === 'Invalid') this.#publishState(event.from);
         this.#publishState(event.to);
         break;
       case 'leaderChanged':
