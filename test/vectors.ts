@@ -1,13 +1,15 @@
 /** Helpers for the golden bytes captured from real peers, which are stored in test/vectors. */
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { utf8 } from '../src/base/bytes.ts';
 import { type GossipGuard, NO_GUARD } from '../src/wire/memberlist/guard.ts';
+import { ROOT } from './tools/source-tree.ts';
 
 /** Returns the parsed contents of a file in test/vectors/gossip. The caller specifies its type. */
 export function vectors<T>(file: string): T {
   // Built tests run from dist/test, but the vectors stay in the source tree.
-  const path = new URL(`../../test/vectors/gossip/${file}`, import.meta.url);
+  const path = join(ROOT, 'test/vectors/gossip', file);
   return JSON.parse(readFileSync(path, 'utf8')) as T;
 }
 

@@ -35,9 +35,7 @@ function declarationsOf(
     const isOurs = (tags.get(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
     if ((status !== 'alive' && !mayRun(node)) || !isOurs || tags.get(TAG_ROLE) === 'non-member') continue;
     for (const set of parseTaskSets(tags.get(TAG_TASKS))) {
-      const declarations = sets.get(set.name) ?? [];
-      declarations.push({ ...set, node });
-      sets.set(set.name, declarations);
+      sets.getOrInsert(set.name, []).push({ ...set, node });
     }
   }
   return sets;

@@ -1,4 +1,7 @@
-/** Standard padded base64 (RFC 4648 §4), as written by Go's encoding/base64. */
+/**
+ * Standard padded base64 (RFC 4648 §4), as written by Go's encoding/base64. The console also loads this file, in
+ * browsers that may lack `toBase64`.
+ */
 
 /** `atob` alone would also accept white space and missing padding. */
 const WELL_FORMED = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;

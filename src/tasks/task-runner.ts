@@ -318,9 +318,7 @@ export class TaskRunner<Key extends number | string> {
   }
 
   #historyOf(run: TaskRun<Key>): TaskHistory {
-    const history = this.histories.get(run.key) ?? new TaskHistory(run);
-    this.histories.set(run.key, history);
-    return history;
+    return this.histories.getOrInsertComputed(run.key, () => new TaskHistory(run));
   }
 
   #warnOfReturn(key: Key): void {

@@ -30,7 +30,6 @@ class Slots {
 }
 
 export function inSlot<Result>(kv: TaskKv, call: () => Promise<Result>): Promise<Result> {
-  const slots = SLOTS.get(kv) ?? new Slots();
-  SLOTS.set(kv, slots);
+  const slots = SLOTS.getOrInsertComputed(kv, () => new Slots());
   return slots.run(call);
 }

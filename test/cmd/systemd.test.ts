@@ -1,10 +1,12 @@
 /** Tests the notifications that a node sends to systemd. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { NodeEvent, NodeView } from '../../src/index.ts';
 import { notifySystemd } from '../../cmd/funknode/systemd.ts';
 import { fakeView } from '../fake-node-handle.ts';
+import { ROOT } from '../tools/source-tree.ts';
 
 class NotificationRecorder {
   readonly lines: string[] = [];
@@ -53,7 +55,7 @@ describe('systemd', () => {
   });
 
   it('restarts a node that exited with code 0, as it does for an upgrade', () => {
-    const unit = readFileSync(new URL('../../../examples/deploy/funknode.service', import.meta.url), 'utf8');
+    const unit = readFileSync(join(ROOT, 'examples/deploy/funknode.service'), 'utf8');
     assert.match(unit, /^Restart=always$/m);
   });
 

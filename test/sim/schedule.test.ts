@@ -7,9 +7,9 @@ import assert from 'node:assert/strict';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { present } from '../../src/base/assert.ts';
 import { tempDir } from '../support/temp-dir.ts';
+import { ROOT } from '../tools/source-tree.ts';
 import { readSchedule, runCommandLine } from './main.ts';
 import { OLD_BUGS } from './planted/old-bugs.ts';
 import { PLANTED_BUGS, type PlantedBug } from './planted/planted-bugs.ts';
@@ -18,7 +18,7 @@ import { toOverrides, parseSchedule, type Schedule, toSchedule, formatSchedule }
 import type * as Swarm from './runs/swarm.ts';
 import { runSeed } from './runs/swarm.ts';
 
-const FOLDER: string = fileURLToPath(new URL('../../../test/scenarios/cluster/', import.meta.url));
+const FOLDER: string = join(ROOT, 'test/scenarios/cluster/');
 const FILES: readonly string[] = readdirSync(FOLDER).filter((name) => name.endsWith('.json'));
 
 const TRIES_MAX = 40;

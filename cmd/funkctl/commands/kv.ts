@@ -123,15 +123,11 @@ function toJsonEntry({ key, value, ...revisions }: KeyValue): Readonly<Record<st
     key: decodeText(key),
     value: decodeText(value),
     ...revisions,
-    keyBase64: encodeBase64(key),
-    valueBase64: encodeBase64(value),
+    keyBase64: key.toBase64(),
+    valueBase64: value.toBase64(),
   };
 }
 
 function decodeText(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString();
-}
-
-function encodeBase64(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('base64');
 }

@@ -209,8 +209,7 @@ interface NodeEndpoints {
 function byNode(rows: readonly ClusterEndpoint[]): ReadonlyMap<string, NodeEndpoints> {
   const nodes = new Map<string, NodeEndpoints>();
   for (const { nodeId, service, name, address, health } of rows) {
-    const node = nodes.get(nodeId) ?? { nodeId, service, endpoints: [] };
-    nodes.set(nodeId, node);
+    const node = nodes.getOrInsert(nodeId, { nodeId, service, endpoints: [] });
     node.endpoints.push({ name, listenAddress: address, health });
   }
   return nodes;

@@ -81,7 +81,7 @@ export async function listFailed(queue: JobName, flags: FailedFlags, options: Gl
     const read = await mapLimited(listed, async ({ id, name }) => {
       const [item, log] = await Promise.all([kv.get(failed + name, call), kv.get(`${prefix}errors/${name}`, call)]);
       if (item === undefined) return [];
-      const valueBase64 = options.json ? Buffer.from(item.value).toString('base64') : '';
+      const valueBase64 = options.json ? item.value.toBase64() : '';
       return [{ id, ...parseFailure(log?.text), value: options.json ? item.text : shorten(item.text), valueBase64 }];
     });
     return { items: read.flat(), more: page.count > listed.length };

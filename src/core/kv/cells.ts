@@ -96,11 +96,7 @@ export class Cells {
   }
 
   #classOf(cellBytes: number): SizeClass {
-    let sizeClass = this.#classes.get(cellBytes);
-    if (sizeClass === undefined) {
-      sizeClass = { bytes: 0, pagesWithSpace: [] };
-      this.#classes.set(cellBytes, sizeClass);
-    }
+    const sizeClass = this.#classes.getOrInsertComputed(cellBytes, () => ({ bytes: 0, pagesWithSpace: [] }));
     return sizeClass;
   }
 

@@ -363,11 +363,8 @@ export class Watchers {
     const sharing = new Map<WatchGroup, Map<Revision, WatchId[]>>();
     for (const { id, group, next } of watches) {
       if (!collected.has(group)) continue;
-      const idsByRevision = sharing.get(group) ?? new Map<Revision, WatchId[]>();
-      sharing.set(group, idsByRevision);
-      const ids = idsByRevision.get(next);
-      if (ids === undefined) idsByRevision.set(next, [id]);
-      else ids.push(id);
+      const idsByRevision = sharing.getOrInsertComputed(group, () => new Map<Revision, WatchId[]>());
+      idsByRevision.getOrInsert(next, []).push(id);
     }
     for (const [group, idsByRevision] of sharing) {
       const all = collected.get(group) as PackedList<KvEvent>;

@@ -251,9 +251,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
 
   #addToAddressIndex(peer: WatchedPeer): void {
     const key = addressKey(peer.endpoint);
-    const sharing = this.#byAddress.get(key) ?? new Set();
-    sharing.add(peer);
-    this.#byAddress.set(key, sharing);
+    this.#byAddress.getOrInsertComputed(key, () => new Set()).add(peer);
   }
 
   #removeFromAddressIndex(peer: WatchedPeer): void {

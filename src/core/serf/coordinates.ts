@@ -133,10 +133,9 @@ export class Coordinates {
   }
 
   #median(name: string, seconds: number): number {
-    const samples = this.#latencies.get(name) ?? [];
+    const samples = this.#latencies.getOrInsert(name, []);
     samples.push(seconds);
     if (samples.length > LATENCIES_KEPT) samples.shift();
-    this.#latencies.set(name, samples);
     const sorted = [...samples].sort((a, b) => a - b);
     return sorted[Math.floor(sorted.length / 2)] as number;
   }

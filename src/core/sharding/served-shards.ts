@@ -615,11 +615,8 @@ function formerOwners(
     const owner = ownerIn(map, slot);
     if (owner === undefined) return undefined;
     const epoch = map.epochs[slot] as LogIndex;
-    const byEpoch = known.get(owner) ?? new Map<number, FormerOwner>();
-    known.set(owner, byEpoch);
-    const former = byEpoch.get(epoch) ?? { node: owner.node, boot: owner.boot, epoch };
-    byEpoch.set(epoch, former);
-    return former;
+    const byEpoch = known.getOrInsertComputed(owner, () => new Map<number, FormerOwner>());
+    return byEpoch.getOrInsert(epoch, { node: owner.node, boot: owner.boot, epoch });
   };
 }
 

@@ -187,9 +187,7 @@ export class MemberTable {
 
   #index(row: Row): void {
     const key = formatEndpoint(row.endpoint);
-    const rows = this.#byEndpoint.get(key);
-    if (rows === undefined) this.#byEndpoint.set(key, new Set([row]));
-    else rows.add(row);
+    this.#byEndpoint.getOrInsertComputed(key, () => new Set()).add(row);
   }
 
   #unindex(row: Row): void {

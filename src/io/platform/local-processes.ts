@@ -1,7 +1,7 @@
 /**
  * Identifies this process, so that another process on the same machine can determine with certainty that it has exited.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { hasCode } from './system-error.ts';
@@ -23,7 +23,7 @@ export function localProcesses(address: () => string | undefined): LocalProcesse
   const prefix = (): string | undefined => {
     const host = address();
     if (pidSpace === undefined || host === undefined) return undefined;
-    return `${createHash('sha256').update(`${pidSpace} ${hostname()} ${host}`).digest('hex').slice(0, 16)}:`;
+    return `${hash('sha256', `${pidSpace} ${hostname()} ${host}`, 'hex').slice(0, 16)}:`;
   };
   return {
     ownId: () => prefix()?.concat(String(process.pid)) ?? '',

@@ -13,7 +13,7 @@
  * quarantine/ data that was set aside; the program never deletes it
  * ```
  */
-import { createHash, randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { memberId } from '../../model/ids.ts';
@@ -56,7 +56,7 @@ import { randomHex } from './node-storage.ts';
 import type { NodeStorage } from './node-storage.ts';
 import { placeLog } from './log-directory.ts';
 import { SystemDisk } from './system-disk.ts';
-import { BufferReleaser } from '../release-buffer.ts';
+import { releaseBuffer } from '../release-buffer.ts';
 import { isInMissingHome } from '../platform/user.ts';
 
 const SEGMENT_BYTES: number = 16 * 1024 * 1024;
@@ -214,8 +214,7 @@ export function peekDirectory(directory: string): DirectoryPeek {
     const { log } = readDirectory(directory, undefined, { readsInParts: true });
     const mayVote = identity !== undefined && isVoter(log, memberId(identity.nodeId, identity.dataId));
     // The node is about to load this data, and a garbage collection may come too late.
-    const releaser = new BufferReleaser();
-    for (const { data } of log.entries) releaser.release(data);
+    for (const { data } of log.entries) releaseBuffer(data);
     return { identity, mayVote, lastLog: lastLogOf(log) };
   } catch (error) {
     const isUnreadable = [DamagedLogError, DataLostError, IdentityMismatchError].some((type) => error instanceof type);
@@ -243,8 +242,7 @@ export function readDirectory(
   if (identity === undefined || !isUsed) return { identity, clusterId, log: EMPTY_RECOVERED_LOG };
   const place = { walDirectory: `${directory}/wal`, snapDirectory: `${directory}/snap` };
   const { log, segments } = recoverWal(disk, { ...place, clusterId, memberHash: memberHash(identity), readsInParts });
-  const releaser = readsInParts ? new BufferReleaser() : undefined;
-  for (const { bytes } of segments) releaser?.release(bytes);
+  if (readsInParts) for (const { bytes } of segments) releaseBuffer(bytes);
   requireClusterFile(directory, clusterId, log);
   return { identity, clusterId, log };
 }
@@ -533,7 +531,7 @@ function hasLog(disk: DiskPort, directory: string): boolean {
 
 /** Returns the hash that identifies the member in log segments. */
 export function memberHash({ nodeId, dataId }: Identity): Uint8Array {
-  return new Uint8Array(createHash('sha256').update(memberId(nodeId, dataId)).digest().subarray(0, 8));
+  return new Uint8Array(hash('sha256', memberId(nodeId, dataId), 'buffer').subarray(0, 8));
 }
 
 function isVoter(log: RecoveredLog, member: MemberId): boolean {

@@ -6,7 +6,7 @@
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import type { MessagePort } from 'node:worker_threads';
 import { present } from '../../base/assert.ts';
-import { BufferReleaser } from '../release-buffer.ts';
+import { releaseBuffer } from '../release-buffer.ts';
 import { LogActor } from './disk-log-actor.ts';
 import { toLogFailure } from './disk-log-messages.ts';
 import type { LogOpenOptions, LogReply, LogRequest } from './disk-log-messages.ts';
@@ -36,11 +36,10 @@ const { opening, memory, requests } = workerData as {
 void run(present(parentPort, 'this module must run in a worker thread'), new LogMailbox(memory));
 
 async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
-  const releaser = new BufferReleaser();
   const host = {
     reply: (reply: LogReply) => port.postMessage(mailbox.pack(reply), transferListFor(reply) ?? []),
     now,
-    release: (bytes: Uint8Array) => releaser.release(bytes),
+    release: releaseBuffer,
   };
   let actor: LogActor;
   try {

@@ -3,10 +3,10 @@
  * certificates, but cannot create them.
  */
 import {
-  createHash,
   createPrivateKey,
   createPublicKey,
   generateKeyPairSync,
+  hash,
   randomBytes,
   sign,
   X509Certificate,
@@ -234,7 +234,7 @@ function commonNameOf(certificate: X509Certificate): string {
 
 /** Computes a key identifier. RFC 5280 §4.2.1.2 lets each CA choose its own method. */
 function computeKeyId(publicKey: Uint8Array): Uint8Array {
-  return new Uint8Array(createHash('sha256').update(publicKey).digest().subarray(0, 20));
+  return new Uint8Array(hash('sha256', publicKey, 'buffer').subarray(0, 20));
 }
 
 function publicKeyOf(certificate: X509Certificate): Uint8Array {

@@ -1,5 +1,5 @@
 /** Reads the properties of a certificate that `peer-registry.ts` bases its decisions on. */
-import { createHash, X509Certificate } from 'node:crypto';
+import { hash, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { PeerCertificate } from 'node:tls';
 import type { PeerRules } from './tls-identity.ts';
@@ -32,7 +32,7 @@ export function expiryOf({ raw }: PresentedCertificate): number {
 }
 
 function digest(content: string | Uint8Array): string {
-  return createHash('sha256').update(content).digest('base64url').slice(0, DIGEST_LENGTH);
+  return hash('sha256', content, 'base64url').slice(0, DIGEST_LENGTH);
 }
 
 export function isForServers({ ext_key_usage: usages }: PresentedCertificate): boolean {

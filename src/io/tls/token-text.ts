@@ -2,7 +2,7 @@
  * The text form of a token, which users copy: `fnk1-FINGERPRINT-ID-SECRET`, in lowercase. The fingerprint identifies
  * the cluster's CA, so that the bearer can authenticate the server before revealing the secret.
  */
-import { createHash, randomBytes, timingSafeEqual, X509Certificate } from 'node:crypto';
+import { createHash, hash, randomBytes, timingSafeEqual, X509Certificate } from 'node:crypto';
 import { isSecretDomain } from '../../model/security/identity.ts';
 
 const PREFIX = 'fnk1';
@@ -78,11 +78,11 @@ export function fingerprintOf(certificate: string | X509Certificate): string {
   const parsed = typeof certificate === 'string' ? new X509Certificate(certificate) : certificate;
   const isDerived = isSecretDomain(/^CN=funknode (\w+)$/.exec(parsed.subject)?.[1]);
   const bytes = isDerived ? parsed.publicKey.export({ type: 'spki', format: 'der' }) : parsed.raw;
-  return encode(createHash('sha256').update(bytes).digest().subarray(0, FINGERPRINT_BYTES));
+  return encode(hash('sha256', bytes, 'buffer').subarray(0, FINGERPRINT_BYTES));
 }
 
 export function hashOfSecret(secret: Uint8Array): string {
-  return createHash('sha256').update(secret).digest('hex');
+  return hash('sha256', secret, 'hex');
 }
 
 /** Checks a secret against its hash in constant time. */

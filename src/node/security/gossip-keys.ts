@@ -2,7 +2,7 @@
  * Manages a secured node's gossip keys. They are rotated together with the CA, because anyone who has a removed node's
  * files could otherwise keep using them to take part in gossip.
  */
-import { createHash, randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import type { IdentityDirectory } from '../../io/tls/identity-directory.ts';
 import type { NodeLoop } from '../node-loop.ts';
 
@@ -71,5 +71,5 @@ export function findKeyByHash(hash: string, keys: readonly Uint8Array[]): Uint8A
 
 /** Hashes a gossip key. The key is long and random, so its hash need not be kept secret. */
 function hashOfKey(key: Uint8Array): string {
-  return createHash('sha256').update(key).digest('hex');
+  return hash('sha256', key, 'hex');
 }

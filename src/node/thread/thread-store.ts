@@ -76,8 +76,7 @@ export class ThreadStore implements DirectStore {
       if (value.kind === 'events') this.#acknowledge(value.events);
       if (value.kind === 'events' || value.kind === 'compacted' || value.kind === 'ended') this.#onOutcome(id, value);
       else if (value.kind === 'chunk') {
-        const assembler = this.#assemblers.get(id) ?? new ResponseAssembler();
-        this.#assemblers.set(id, assembler);
+        const assembler = this.#assemblers.getOrInsertComputed(id, () => new ResponseAssembler());
         assembler.add(value.chunk);
       } else {
         const onResponse = this.#waiting.get(id);

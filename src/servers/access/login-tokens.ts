@@ -3,7 +3,7 @@
  * can verify it with the public keys in the store. A login therefore does not need a log entry, and the token is valid
  * on every node.
  */
-import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from 'node:crypto';
+import { createPublicKey, generateKeyPairSync, hash, type KeyObject, sign, verify } from 'node:crypto';
 import type { AuthUser, LoginKey } from '../../model/security/auth.ts';
 
 /** The lifetime of a token. When it expires, the client must request a new one, which etcd clients do automatically. */
@@ -87,9 +87,7 @@ export function readLoginToken(token: string, keys: readonly LoginKey[]): LoginC
 
 /** Returns a fingerprint that changes when the password changes, without revealing anything about the password. */
 export function passwordMark(user: AuthUser): string {
-  const mark =
-    marks.get(user) ??
-    createHash('sha256').update(user.passwordHash).digest('base64url').slice(0, PASSWORD_MARK_LENGTH);
+  const mark = marks.get(user) ?? hash('sha256', user.passwordHash, 'base64url').slice(0, PASSWORD_MARK_LENGTH);
   marks.set(user, mark);
   return mark;
 }

@@ -60,7 +60,9 @@ export class Passwords {
     return this.#enqueue(NEW_PASSWORDS, WAITING_MAX, async () => {
       const { log2, blockSize, parallelization } = COST;
       const salt = randomBytes(SALT_BYTES);
-      const parts = [salt, await deriveHash(password, salt, COST)].map(toUnpaddedBase64);
+      const parts = [salt, await deriveHash(password, salt, COST)].map((bytes) =>
+        bytes.toBase64({ omitPadding: true }),
+      );
       return `$scrypt$ln=${log2},r=${blockSize},p=${parallelization}$${parts.join('$')}`;
     });
   }
@@ -129,8 +131,4 @@ async function deriveHash(password: string, salt: Uint8Array, cost: Cost): Promi
   const { log2, blockSize, parallelization } = cost;
   const options = { cost: 2 ** log2, blockSize, parallelization, maxmem: MEMORY_BYTES_MAX };
   return (await derive(password, salt, HASH_BYTES, options)) as Buffer;
-}
-
-function toUnpaddedBase64(bytes: Buffer): string {
-  return bytes.toString('base64').replaceAll('=', '');
 }

@@ -302,11 +302,7 @@ export class UserAccess implements AccessControl, Logins {
   #permissionsOf(user: AuthUser): UserPermissions {
     const view = this.#view;
     if (view === undefined) return new UserPermissions(user, { roles: [] });
-    let rights = this.#permissions.get(user.name);
-    if (rights === undefined) {
-      rights = new UserPermissions(user, view);
-      this.#permissions.set(user.name, rights);
-    }
+    const rights = this.#permissions.getOrInsertComputed(user.name, () => new UserPermissions(user, view));
     return rights;
   }
 

@@ -1,5 +1,5 @@
 /** Reads the console's static files, which are compressed at build time. */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { readBuiltPage } from './built-page.ts';
 
@@ -52,7 +52,7 @@ export class PageFiles {
         ? readBuiltPage(file)
         : readFile(`${this.#directory}/${file}`));
       const { gunzipSync } = await import('node:zlib');
-      const tag = `"${createHash('sha256').update(packed).digest('base64url').slice(0, 16)}"`;
+      const tag = `"${hash('sha256', packed, 'base64url').slice(0, 16)}"`;
       return { type, packed, plain: () => gunzipSync(packed), tag };
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;

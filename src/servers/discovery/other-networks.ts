@@ -86,8 +86,7 @@ export class OtherNetworks {
   /** Processes records from a link that does not have our address. Returns whether they show a new node. */
   hear(records: readonly DnsRecord[], link: MdnsLink, now: number): boolean {
     const { name } = link;
-    const table = this.#foreignTables.get(name) ?? new ServiceTable(isRoutable);
-    this.#foreignTables.set(name, table);
+    const table = this.#foreignTables.getOrInsertComputed(name, () => new ServiceTable(isRoutable));
     const { found } = table.take(records, now, keyOfLink(link));
     for (const service of found) this.add(service, name);
     return found.some((service) => this.#peerOf(service) !== undefined);

@@ -1,5 +1,5 @@
 /** Builds a node's DNS records, using the same service type and names as clusterfunk. */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
 import { type ClusterId, isClusterId } from '../../model/ids.ts';
@@ -173,7 +173,7 @@ export function buildServiceRecords(identity: Identity, kind: ServiceKind, endpo
  * in host names.
  */
 function hostName(identity: Identity, address: string): string {
-  const digest = createHash('sha256').update(`${identity.clusterName}\0${identity.nodeId}\0${address}`).digest('hex');
+  const digest = hash('sha256', `${identity.clusterName}\0${identity.nodeId}\0${address}`, 'hex');
   const readable = identity.nodeId.replace(/[^A-Za-z0-9-]/g, '-').slice(0, 40);
   return `${readable}-${digest.slice(0, 8)}.local`;
 }

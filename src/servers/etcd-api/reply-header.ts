@@ -1,5 +1,5 @@
 /** The header of every reply to an etcd client, which identifies the responding node and the store's revision. */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { ResponseHeader } from '../../gen/etcd-messages.ts';
 import type { ClusterId, NodeId, Term } from '../../model/ids.ts';
 import type { Revision } from '../../model/kv/kv.ts';
@@ -18,7 +18,7 @@ export interface Responder {
  * It is never 0, because etcd uses 0 to mean "none".
  */
 export function etcdIdOf(id: ClusterId | NodeId): string {
-  const number = createHash('sha256').update(id).digest().readBigUInt64BE();
+  const number = hash('sha256', id, 'buffer').readBigUInt64BE();
   return (number === 0n ? 1n : number).toString();
 }
 

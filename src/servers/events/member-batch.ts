@@ -27,8 +27,7 @@ export class MemberBatch {
   readonly #delivered: Map<string, { readonly event: Presence; readonly member: Member }> = new Map();
 
   add(event: MemberEventName, member: Member): void {
-    const changes: Changes = this.#pending.get(member.name) ?? new Map();
-    this.#pending.set(member.name, changes);
+    const changes: Changes = this.#pending.getOrInsertComputed(member.name, () => new Map());
     if (event === 'member-leave' || event === 'member-failed') {
       // If the member has returned in between, scripts know only its earlier address.
       const earlier = changes.get('member-leave') ?? changes.get('member-failed') ?? member;

@@ -13,8 +13,7 @@ export class CallCounts {
   readonly #byMethod: Map<string, Map<string, number>> = new Map();
 
   add(method: string, code: string): void {
-    const byCode = this.#byMethod.get(method) ?? new Map<string, number>();
-    if (byCode.size === 0) this.#byMethod.set(method, byCode);
+    const byCode = this.#byMethod.getOrInsertComputed(method, () => new Map());
     byCode.set(code, (byCode.get(code) ?? 0) + 1);
   }
 

@@ -30,9 +30,7 @@ export class HttpCounts {
 
   onRequest(path: HttpPath, status: number): void {
     const key = `${path} ${status}`;
-    const row = this.#requests.get(key);
-    if (row === undefined) this.#requests.set(key, { path, code: String(status), count: 1 });
-    else row.count += 1;
+    this.#requests.getOrInsertComputed(key, () => ({ path, code: String(status), count: 0 })).count += 1;
   }
 
   onGarbage(reason: BadConnectionReason): void {

@@ -2,7 +2,7 @@
  * A session with one Serf agent RPC client. Its requests are handled in order, one at a time. A malformed or incomplete
  * request closes the connection. See serf-wire.md 20.2 to 20.5.
  */
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { hash, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -194,7 +194,7 @@ export class Session {
   }
 
   #authenticate(key: string): CommandResult {
-    const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
+    const digest = (text: string): Buffer => hash('sha256', text, 'buffer');
     if (timingSafeEqual(digest(key), digest(this.#host.authKey ?? ''))) {
       this.#isAuthenticated = true;
       return { error: '' };

@@ -8,8 +8,8 @@
  */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { ByteWriter, equalBytes, utf8 } from '../../../src/base/bytes.ts';
 import { crc32c } from '../../../src/base/crc32c.ts';
@@ -25,6 +25,7 @@ import {
   encodeIdentity,
 } from '../../../src/wire/raft/identity.ts';
 import { SEGMENT_HEADER_BYTES } from '../../../src/wire/raft/segment.ts';
+import { ROOT } from '../../tools/source-tree.ts';
 import {
   after,
   assertState,
@@ -48,7 +49,7 @@ interface FormatFixture {
   readonly kvImage: string;
 }
 
-const FOLDER: string = fileURLToPath(new URL('../../../../test/vectors/storage/', import.meta.url));
+const FOLDER: string = join(ROOT, 'test/vectors/storage/');
 const NEWEST = 1;
 const IDENTITY = { nodeId: 'node-1' as NodeId, dataId: '0123456789abcdef' as DataId, createdAt: 1_700_000_000_000 };
 const STATE_BYTES: Uint8Array = new Uint8Array(70_000).map((_, i) => (i * i) & 0xff);

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { extname } from 'node:path';
 import { describe, it } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import type { LogIndex, ShardId } from '../../../src/model/ids.ts';
@@ -169,7 +170,10 @@ describe('ownership as seen from another thread', () => {
     const memory = ownershipMemory();
     const stop = new SharedArrayBuffer(4);
     const data: WriterData = { memory, stop, shardCount: 8 };
-    const worker = new Worker(new URL('./programs/shared-ownership-writer.js', import.meta.url), { workerData: data });
+    const worker = new Worker(
+      new URL(`./programs/shared-ownership-writer${extname(import.meta.filename)}`, import.meta.url),
+      { workerData: data },
+    );
     const ended = once(worker, 'message');
     const clock = new ManualClock();
     clock.wall = () => clock.now;

@@ -6,14 +6,14 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { describe, it } from 'node:test';
 import { peerOrSkip } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
+import { ROOT } from '../../tools/source-tree.ts';
 import { describeFamilies, sampleMetrics } from './sample-node.ts';
 import { type Dashboard, filledIn, type GridPos, panelsOf } from './dashboard-model.ts';
 
-const FOLDER: string = fileURLToPath(new URL('../../../../grafana/', import.meta.url));
+const FOLDER: string = join(ROOT, 'grafana/');
 const dashboards: Dashboard[] = readdirSync(FOLDER)
   .filter((name) => name.endsWith('.json'))
   .map((name) => JSON.parse(readFileSync(join(FOLDER, name), 'utf8')) as Dashboard);

@@ -3,11 +3,13 @@
  * dist/test/servers/metrics/metrics-document.js`.
  */
 import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { argv } from 'node:process';
 import { fileURLToPath } from 'node:url';
+import { ROOT } from '../../tools/source-tree.ts';
 import { describeFamilies, type FamilyDescription } from './sample-node.ts';
 
-export const DOCUMENT: string = fileURLToPath(new URL('../../../../docs/reference/metrics.md', import.meta.url));
+export const DOCUMENT: string = join(ROOT, 'docs/reference/metrics.md');
 
 const SUBSYSTEMS: readonly (readonly [string, string])[] = [
   ['build', 'Build'],

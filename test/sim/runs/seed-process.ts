@@ -1,10 +1,11 @@
 /** A child process that runs seeds for parallel.ts, one at a time. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
+import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { SeedJob, SeedReport, SeedWorker } from './parallel.ts';
 
-const PROGRAM: string = fileURLToPath(new URL('./seed-worker.js', import.meta.url));
+const PROGRAM: string = fileURLToPath(new URL(`./seed-worker${extname(import.meta.filename)}`, import.meta.url));
 /** `--max-semi-space-size` is deliberately not set. See testing.md 10. */
 const NODE_FLAGS: string[] = ['--enable-source-maps'];
 

@@ -98,10 +98,9 @@ export class KvForwarding {
     this.#dueAt = Math.min(this.#dueAt, deadline);
     // Lease renewals get their own frame, which may overtake bulk data.
     const key = `${request.hops} ${to} ${request.request.kind === 'renewLease'}`;
-    const frame = this.#gathered.get(key) ?? { to, hops: request.hops, requests: [], bytes: 0 };
+    const frame = this.#gathered.getOrInsert(key, { to, hops: request.hops, requests: [], bytes: 0 });
     frame.requests.push({ id, request: request.request });
     frame.bytes += estimateSize(request.request);
-    this.#gathered.set(key, frame);
     if (frame.bytes < FRAME_BYTES) return;
     this.#gathered.delete(key);
     this.#context.router.send(to, { kind: 'kvRequests', hops: frame.hops + 1, requests: frame.requests }, effects);

@@ -111,8 +111,7 @@ export class KeptResponses {
     const isOrdinary = bytes <= ORDINARY_BYTES_MAX;
     const fitsReserve = isOrdinary && this.#ordinaryBytes + bytes <= RESERVE_BYTES;
     if (this.#bytes > 0 && this.#bytes + bytes > KEPT_BYTES_MAX && !fitsReserve) return false;
-    const kept = this.#peers.get(to) ?? { responses: new Map(), activeAt: now };
-    this.#peers.set(to, kept);
+    const kept = this.#peers.getOrInsertComputed(to, () => ({ responses: new Map(), activeAt: now }));
     this.#drop(kept, id);
     kept.responses.set(id, {
       ...large,
@@ -233,8 +232,11 @@ export class PulledResponses {
 
   /** Starts pulling a response that was announced. */
   add(from: MemberId, transfer: Transfer, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const transfers: TransfersFromPeer = this.#peers.get(from) ?? { waiting: [], active: new Map(), progressAt: now };
-    this.#peers.set(from, transfers);
+    const transfers: TransfersFromPeer = this.#peers.getOrInsertComputed(from, () => ({
+      waiting: [],
+      active: new Map(),
+      progressAt: now,
+    }));
     transfers.waiting.push(transfer);
     this.#startNext(from, transfers, now, effects);
   }

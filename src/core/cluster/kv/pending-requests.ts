@@ -145,9 +145,7 @@ export class PendingRequests {
     } else if (caller.kind === 'peer') {
       const given = caller.hidesPasswords === true ? withoutPasswords(response) : response;
       const forwarded = { id: caller.id, isWrite: caller.isWrite === true, response: given };
-      const responses = this.#peers.get(caller.from);
-      if (responses === undefined) this.#peers.set(caller.from, [forwarded]);
-      else responses.push(forwarded);
+      this.#peers.getOrInsert(caller.from, []).push(forwarded);
     }
   }
 

@@ -59,9 +59,7 @@ export class WriteOrder {
   }
 
   #namesIn(entry: readonly OpenRequest[]): ReadonlySet<string> {
-    const names = this.#namesByEntry.get(entry) ?? new Set(entry.map((open) => nameOf(idOf(open))));
-    this.#namesByEntry.set(entry, names);
-    return names;
+    return this.#namesByEntry.getOrInsertComputed(entry, () => new Set(entry.map((open) => nameOf(idOf(open)))));
   }
 }
 

@@ -294,8 +294,7 @@ export class ShardStateTransfer {
   }
 
   #addTo(to: OwnerPair, { shard, epoch, bytes }: ShardState & { readonly epoch: LogIndex }): void {
-    const outgoing = this.#outgoing.get(to.node) ?? { to, batches: [], sentAt: 0 };
-    this.#outgoing.set(to.node, outgoing);
+    const outgoing = this.#outgoing.getOrInsert(to.node, { to, batches: [], sentAt: 0 });
     let offset = 0;
     do {
       let batch = outgoing.batches.at(-1);

@@ -43,10 +43,9 @@ export class LearnerWatch {
       this.#learners.delete(member);
     }
     for (const member of learners) {
-      const contact = this.#learners.get(member) ?? { heardAt: now, caughtUpAt: now };
+      const contact = this.#learners.getOrInsert(member, { heardAt: now, caughtUpAt: now });
       if (raft.hears?.(member) === true) contact.heardAt = now;
       if (raft.isCaughtUp?.(member) === true) contact.caughtUpAt = now;
-      this.#learners.set(member, contact);
       this.#removedAt.delete(member);
     }
     const leaseRatio = Math.max(1, (leaseMs ?? 0) / DEFAULT_TIMING.leaseMs);

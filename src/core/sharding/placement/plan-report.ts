@@ -165,8 +165,7 @@ function* tallyMoves(comparison: Comparison): Sliced<MoveTally> {
     const reason = classifyMove(comparison, { slot, owner, from, target, excluded });
     const pair = (owner === NO_STANDBY ? 0 : owner + 1) * plan.owners.length + target;
     const key = pair * REASONS.length + REASONS.indexOf(reason);
-    const group = tally.groups.get(key) ?? { from, to, reason, count: 0, toStandby: 0, examples: [] };
-    if (group.count === 0) tally.groups.set(key, group);
+    const group = tally.groups.getOrInsert(key, { from, to, reason, count: 0, toStandby: 0, examples: [] });
     group.count += 1;
     if (wasStandby(comparison, slot, target)) group.toStandby += 1;
     if (group.examples.length < PLAN_EXAMPLES_MAX) group.examples.push(slot);

@@ -31,9 +31,7 @@ export interface BindingRequest {
 export function nextTaskTable({ active, declared, shardCount, restart }: BindingRequest): TaskTable | undefined {
   const sets = new Map<string, TaskSetInfo[]>();
   for (const info of declared) {
-    const declarations = sets.get(taskSetId(info)) ?? [];
-    sets.set(taskSetId(info), declarations);
-    declarations.push(info);
+    sets.getOrInsert(taskSetId(info), []).push(info);
   }
   const fresh = extend([], sets, shardCount);
   if (restart === 'free') return fresh;

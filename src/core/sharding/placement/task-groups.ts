@@ -52,12 +52,11 @@ export function* groupCarriers(rules: CarrierRules): Sliced<CarrierGroup[]> {
   yield* forEachIndex(carriers.length, (index) => {
     const [shard, carried] = carriers[index] as [number, CarriedTasks[]];
     const groupKey = carried.map(({ set, tasks }) => `${set} ${tasks}`).join();
-    const group = groups.get(groupKey) ?? {
+    const group = groups.getOrInsertComputed(groupKey, () => ({
       isNumbered: carried.some(({ tasks }) => tasks > 0),
       isFailing: carried.some(({ declarations }) => declarations.some((one) => one?.isAvoided)),
       classes: new Map<string, CarrierClass>(),
-    };
-    groups.set(groupKey, group);
+    }));
     const allowed = rules.allowedFor(shard);
     if (!ruleIds.has(allowed)) ruleIds.set(allowed, ruleIds.size);
     const pin = rules.pinned[shard] as number;
@@ -89,8 +88,7 @@ function* listCarried({ table, targets, pinned }: CarrierRules): Sliced<Map<numb
     for (const [index, shard] of shards.entries()) {
       const tasks = highest === undefined ? 0 : Math.ceil((highest - index) / CARRIERS_MAX);
       const count = counts.find((one) => one > index + (tasks - 1) * CARRIERS_MAX) ?? 0;
-      const carried = carriers.get(shard) ?? [];
-      carriers.set(shard, carried);
+      const carried = carriers.getOrInsert(shard, []);
       const last = carried.at(-1);
       if (last?.set === set) Object.assign(last, { tasks: last.tasks + tasks, count: Math.max(last.count, count) });
       else carried.push({ set, declarations, tasks, count });

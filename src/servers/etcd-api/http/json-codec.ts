@@ -146,8 +146,7 @@ function isDefault(field: Field, value: unknown): boolean {
 }
 
 function formatValue(field: Field, value: unknown): unknown {
-  if (value instanceof Uint8Array)
-    return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64');
+  if (value instanceof Uint8Array) return value.toBase64();
   if (typeof value === 'number') return field.type === 'uint32' ? value : String(value);
   return typeof value === 'object' ? formatFields(field.fields(), value as Values) : value;
 }

@@ -35,9 +35,7 @@ const kvClients: WeakMap<NodeHandle, KvClient> = new WeakMap();
 
 /** Returns a client that uses the store without any checks. The caller must already be authorized. */
 export function kvOf(handle: NodeHandle): KvClient {
-  const kv = kvClients.get(handle) ?? new KvClient(sendThroughHandle(() => handle));
-  kvClients.set(handle, kv);
-  return kv;
+  return kvClients.getOrInsertComputed(handle, () => new KvClient(sendThroughHandle(() => handle)));
 }
 
 export function rangeOf(handle: NodeHandle): ReadRange {
