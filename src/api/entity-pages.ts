@@ -1,15 +1,6 @@
 /** Operators' requests for entities. A list is read page by page, because one response has a limited size. */
-import {
-  ENTITY_LIST_MAX,
-  type EntityOutcome,
-  type EntityPage,
-  type EntityRecord,
-  type EntityRequest,
-} from '../model/workloads/entity-requests.ts';
+import { ENTITY_LIST_MAX, type EntityPage, type EntityRecord } from '../model/workloads/entity-requests.ts';
 import { RefusedError } from './handle-errors.ts';
-
-/** Executes an operator's request for the entities with this `name`. It never rejects. */
-export type ManageEntities = (name: string, request: EntityRequest, signal: AbortSignal) => Promise<EntityOutcome>;
 
 /** Resolves with the first `limit` records after `after`. */
 export async function readEntityPages(

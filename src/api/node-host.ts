@@ -70,9 +70,6 @@ export interface HostedTaskSet {
   stop(): Promise<void>;
 }
 
-/** Executes an operator's request for a set. It resolves with undefined unless the set has started in this process. */
-export type ManageTasks = (set: string, request: TaskRequest, signal: AbortSignal) => Promise<TaskPage | undefined>;
-
 export interface EntityService {
   /** The value for the tag `fn.entities`. */
   readonly state: string | undefined;

@@ -2,6 +2,7 @@
  * Runs a complete node on behalf of `FunkNode`, either in the caller's thread (`local-node.ts`) or in a worker thread
  * (`thread-node.ts`).
  */
+import type { ManageWorkload } from '../api/manage-workload.ts';
 import { FunkError } from '../base/errors.ts';
 import type { ReloadReport } from '../model/node/reload-report.ts';
 import type { HostInterface } from '../config/host-interface.ts';
@@ -10,8 +11,6 @@ import type { TlsIdentity, TlsMaterial } from '../io/tls/tls-identity.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { ShardState } from '../model/shards/shard-map.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import type { ManageTasks } from '../api/node-host.ts';
-import type { ManageEntities } from '../api/entity-pages.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { AcquireCall, ReleaseCall } from '../model/ports/shard-hooks.ts';
 import type { Ownerships } from './ownership/ownerships.ts';
@@ -31,8 +30,7 @@ export interface NodeRunnerHooks {
   readonly onReloadRequested?: () => Promise<ReloadReport>;
   /** Called when the node has moved to another address, before the events that report its new endpoints. */
   readonly onMoved?: (to: HostInterface) => void;
-  readonly manageEntities?: ManageEntities;
-  readonly manageTasks?: ManageTasks;
+  readonly manageWorkload?: ManageWorkload;
   /** Receives every event, in order. It must not throw. */
   readonly onEvent: (event: NodeEvent) => void;
 }

@@ -43,8 +43,7 @@ function run(main: MessagePort, data: NodeThreadData): void {
     ownerships: new Ownerships({}, { onChange: () => host.acquired() }),
     onReloadRequested: () => host.reload(),
     onMoved: (to) => host.moved(to),
-    manageEntities: (name, request, signal) => host.manageEntities(name, request, signal),
-    manageTasks: (set, request, signal) => host.manageTasks(set, request, signal),
+    manageWorkload: (request, signal) => host.manageWorkload(request, signal),
     onEvent: (event) => host.send(event),
     publish: (loop) => {
       // An application that sees a new ownership must also find the map that it belongs to.

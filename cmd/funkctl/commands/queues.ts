@@ -3,15 +3,19 @@
  * key-value API, so it needs the permissions of `funkctl kv`.
  */
 import { countQueue, type RangeFound } from '../../../src/api/queue-counts.ts';
-import type { KeyValue, KvBytes, KvClient, KvCompareInput, KvOperationInput } from '../../../src/client.ts';
+import type { KeyValue, KvClient } from '../../../src/client.ts';
 import type { StoreQuery } from '../../../src/model/kv/kv.ts';
 import { keyAfter, prefixRange } from '../../../src/model/kv/prefix-range.ts';
 import {
+  type DeadLetterLocation,
+  locateDeadLetter,
+  removingDeadLetter,
+  retryingDeadLetter,
+} from '../../../src/model/workloads/dead-letter-writes.ts';
+import {
   ASIDE_MARK,
   asideName,
-  type DeadLetterIdentity,
   identifyDeadLetter,
-  initialAttemptLog,
   type JobName,
   parseJobKey,
   type QueueCounts,
@@ -44,11 +48,6 @@ interface FailedChange {
 interface StoreCalls {
   readonly kv: KvClient;
   readonly call: { readonly timeoutMs: number };
-}
-
-interface DeadLetter extends DeadLetterIdentity {
-  /** Its key in `failed/` and `errors/`. */
-  readonly name: string;
 }
 
 type ChangeOutcome = 'changed' | 'missing' | 'inUse';
@@ -111,7 +110,7 @@ export async function changeFailed(queue: JobName, change: FailedChange, options
       const letters = (await listAround(store, prefix, id)).filter((letter) => letter.id === id);
       let isMissing = !isAll;
       for (const letter of letters.sort((a, b) => a.failedAt - b.failedAt)) {
-        const outcome = await (action === 'retry' ? retryItem : removeItem)(store, prefix, letter);
+        const outcome = await changeLetter(store, prefix, letter, action);
         if (outcome === 'missing') continue;
         isMissing = false;
         if (outcome === 'inUse') return void inUse.push(id);
@@ -136,72 +135,45 @@ export async function changeFailed(queue: JobName, change: FailedChange, options
 }
 
 /** Lists the range of keys that contains all dead letters with the ID. */
-async function listAround({ kv, call }: StoreCalls, prefix: string, id: string): Promise<DeadLetter[]> {
+async function listAround({ kv, call }: StoreCalls, prefix: string, id: string): Promise<DeadLetterLocation[]> {
   const key = `${prefix}failed/${id}`;
   const { kvs } = await kv.range({ key, end: endOf(key + ASIDE_MARK) }, { ...call, keysOnly: true });
   return kvs.map((entry) => toDeadLetter(prefix, entry));
 }
 
-function toDeadLetter(prefix: string, { key, modRevision }: KeyValue): DeadLetter {
-  const name = Buffer.from(key).toString().slice(`${prefix}failed/`.length);
-  return { name, ...identifyDeadLetter(name, modRevision) };
+function toDeadLetter(prefix: string, { key, modRevision }: KeyValue): DeadLetterLocation {
+  return locateDeadLetter(Buffer.from(key).toString().slice(`${prefix}failed/`.length), modRevision);
 }
 
-async function removeItem(store: StoreCalls, prefix: string, letter: DeadLetter): Promise<ChangeOutcome> {
-  const item = await readDeadLetter(store, prefix, letter);
+async function changeLetter(
+  store: StoreCalls,
+  prefix: string,
+  letter: DeadLetterLocation,
+  action: FailedChange['action'],
+): Promise<ChangeOutcome> {
+  const isRetry = action === 'retry';
+  const item = await readDeadLetter(store, prefix, letter, { keysOnly: !isRetry });
   if (item === undefined) return 'missing';
-  return (await store.kv.txn([item.isUnchanged], item.deletions, [], store.call)).succeeded ? 'changed' : 'missing';
-}
-
-async function retryItem(store: StoreCalls, prefix: string, letter: DeadLetter): Promise<ChangeOutcome> {
-  const { id } = letter;
-  const item = await readDeadLetter(store, prefix, letter, { keysOnly: false });
-  if (item === undefined) return 'missing';
-  if (item.name !== id) await setAside(store, prefix, id);
-  const isUnused = ['items', 'delayed'].map((directory) => modifiedAt(`${prefix}${directory}/${id}`, 0));
-  const log = initialAttemptLog(item.value);
-  const puts = [putting(`${prefix}items/${id}`, item.value), ...(log ? [putting(`${prefix}attempts/${id}`, log)] : [])];
-  const compares = [item.isUnchanged, ...isUnused];
-  if ((await store.kv.txn(compares, [...item.deletions, ...puts], [], store.call)).succeeded) return 'changed';
-  return (await readDeadLetter(store, prefix, letter)) === undefined ? 'missing' : 'inUse';
-}
-
-/** Renames the dead letter that is stored under the plain ID, if there is one (see `ASIDE_MARK`). */
-async function setAside({ kv, call }: StoreCalls, prefix: string, id: string): Promise<void> {
-  const item = await kv.get(`${prefix}failed/${id}`, call);
-  if (item === undefined) return;
-  const log = await kv.get(`${prefix}errors/${id}`, call);
-  const name = asideName({ id, failedAt: item.modRevision });
-  const puts = [putting(`${prefix}failed/${name}`, item.value), putting(`${prefix}errors/${name}`, log?.value ?? '')];
-  await kv.txn([modifiedAt(item.keyText, item.modRevision)], [...deletingDeadLetter(prefix, id), ...puts], [], call);
+  const write = isRetry ? retryingDeadLetter(prefix, item, item.value) : removingDeadLetter(prefix, item);
+  const operations = write.operations.map((one) => (one.kind === 'put' ? one : { kind: one.kind, key: one.key }));
+  if ((await store.kv.txn(write.compares, operations, [], store.call)).succeeded) return 'changed';
+  return isRetry && (await readDeadLetter(store, prefix, letter)) !== undefined ? 'inUse' : 'missing';
 }
 
 /** Returns undefined if another client has retried or removed the dead letter. It may also have set it aside. */
 async function readDeadLetter(
   { kv, call }: StoreCalls,
   prefix: string,
-  letter: DeadLetter,
+  letter: DeadLetterLocation,
   { keysOnly } = { keysOnly: true },
 ) {
   for (const name of new Set([letter.name, asideName(letter)])) {
     const [item] = (await kv.range(`${prefix}failed/${name}`, { ...call, keysOnly })).kvs;
-    if (item === undefined || toDeadLetter(prefix, item).failedAt !== letter.failedAt) continue;
-    const isUnchanged = modifiedAt(item.keyText, item.modRevision);
-    return { name, value: item.value, isUnchanged, deletions: deletingDeadLetter(prefix, name) };
+    if (item === undefined) continue;
+    const found = { ...toDeadLetter(prefix, item), value: item.value };
+    if (found.failedAt === letter.failedAt) return found;
   }
   return undefined;
-}
-
-function modifiedAt(key: string, operand: number): KvCompareInput {
-  return { key, target: 'modRevision', relation: 'equal', operand };
-}
-
-function putting(key: string, value: KvBytes): KvOperationInput {
-  return { kind: 'put', key, value };
-}
-
-function deletingDeadLetter(prefix: string, name: string): KvOperationInput[] {
-  return ['failed', 'errors'].map((directory) => ({ kind: 'delete', key: `${prefix}${directory}/${name}` }));
 }
 
 /** All IDs are listed before any item is retried, because it may fail again at once. */

@@ -584,9 +584,11 @@ export class FunkNode implements AsyncDisposable {
       ownerships,
       onReloadRequested: () => this.reload(),
       onMoved: (to) => this.#onMoved(to),
-      manageEntities: async (name, request) =>
-        (await services.get(name)?.manage(request)) ?? { problem: `node ${this.id} has no entities named ${name}` },
-      manageTasks: async (set, request) => taskSets.get(set)?.manage(request),
+      manageWorkload: async ({ kind, name, request }) => {
+        if (kind === 'tasks') return { tasks: taskSets.get(name)?.manage(request) };
+        const entities = await services.get(name)?.manage(request);
+        return { entities: entities ?? { problem: `node ${this.id} has no entities named ${name}` } };
+      },
       onEvent: (event) => {
         ownerships.onEvent(event);
         this.#warnings?.onEvent(event);

@@ -2,12 +2,11 @@
  * The node's end of the channel between its thread and the application. It passes requests to the node, and sends back
  * responses, events and log lines.
  */
+import type { WorkloadRequest, WorkloadResponse } from '../../api/manage-workload.ts';
 import type { HostInterface } from '../../config/host-interface.ts';
 import type { MessagePort } from 'node:worker_threads';
 import { present } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/node/reload-report.ts';
-import type { EntityOutcome, EntityRequest } from '../../model/workloads/entity-requests.ts';
-import type { TaskPage, TaskRequest } from '../../model/workloads/task-requests.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { ShardState } from '../../model/shards/shard-map.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
@@ -46,7 +45,7 @@ export interface ThreadPorts {
   readonly memory: ThreadMemory;
 }
 
-type HookOutcome = Pick<Extract<ToThread, { kind: 'hookEnded' }>, 'states' | 'report' | 'entities' | 'tasks'>;
+type HookOutcome = Pick<Extract<ToThread, { kind: 'hookEnded' }>, 'states' | 'report' | 'workload'>;
 
 interface HookCall {
   readonly releaseExcept: ReleaseCall['releaseExcept'];
@@ -142,15 +141,8 @@ export class ThreadHost {
     return present(report, 'a reload must return a report');
   }
 
-  /** Passes an operator's request to the application's entities. */
-  async manageEntities(name: string, request: EntityRequest, signal: AbortSignal): Promise<EntityOutcome> {
-    const { entities } = await this.#callHook((id) => ({ kind: 'entityRequest', id, name, request }), { signal });
-    return entities ?? { problem: 'the application did not respond' };
-  }
-
-  /** Passes an operator's request to one of the application's task sets. */
-  async manageTasks(set: string, request: TaskRequest, signal: AbortSignal): Promise<TaskPage | undefined> {
-    return (await this.#callHook((id) => ({ kind: 'taskRequest', id, set, request }), { signal })).tasks;
+  async manageWorkload(request: WorkloadRequest, signal: AbortSignal): Promise<WorkloadResponse> {
+    return (await this.#callHook((id) => ({ kind: 'workloadRequest', id, request }), { signal })).workload ?? {};
   }
 
   /**

@@ -1,14 +1,13 @@
 /** The messages between an application and its node's thread. They are plain values that can be cloned. */
+import type { WorkloadRequest, WorkloadResponse } from '../../api/manage-workload.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { HostInterface } from '../../config/host-interface.ts';
 import type { ReloadReport } from '../../model/node/reload-report.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { PresentedCertificate } from '../../io/tls/node-certificates.ts';
 import type { CertificateOwner, TlsIdentity } from '../../io/tls/tls-identity.ts';
-import type { EntityOutcome, EntityRequest } from '../../model/workloads/entity-requests.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
 import type { Batch, StoreOutput, ToStore } from './store-batches.ts';
-import type { TaskPage, TaskRequest } from '../../model/workloads/task-requests.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { NodeStats } from '../../model/node/node-stats.ts';
 import type { RoutingReport } from '../../model/workloads/routing-report.ts';
@@ -69,10 +68,8 @@ export type ToThread =
       readonly states: readonly ShardState[];
       /** The report for a reload that an operator requested. */
       readonly report?: ReloadReport;
-      /** The response to an operator's request about entities. */
-      readonly entities?: EntityOutcome;
-      /** The response to an operator's request about tasks. */
-      readonly tasks?: TaskPage;
+      /** The response to an operator's request about entities or tasks. */
+      readonly workload?: WorkloadResponse;
     }
   /** See `ReleaseCall.releaseExcept`. */
   | { readonly kind: 'releaseExcept'; readonly id: number; readonly held: readonly ShardId[] }
@@ -111,8 +108,7 @@ export type FromThread =
   /** An operator has requested a reload. The response is `hookEnded`. */
   | { readonly kind: 'reloadRequested'; readonly id: number }
   /** An operator has sent a request about entities. The response is `hookEnded`. */
-  | { readonly kind: 'entityRequest'; readonly id: number; readonly name: string; readonly request: EntityRequest }
-  | { readonly kind: 'taskRequest'; readonly id: number; readonly set: string; readonly request: TaskRequest }
+  | { readonly kind: 'workloadRequest'; readonly id: number; readonly request: WorkloadRequest }
   | ({ readonly kind: 'store' } & StoreOutput)
   | { readonly kind: 'hookOver'; readonly id: number; readonly reason: HookEnd }
   | {

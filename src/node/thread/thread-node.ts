@@ -208,11 +208,8 @@ export class ThreadNode implements NodeRunner {
       case 'release':
         this.#release(notice);
         return;
-      case 'entityRequest':
-        void this.#onEntityRequest(notice);
-        return;
-      case 'taskRequest':
-        void this.#onTaskRequest(notice);
+      case 'workloadRequest':
+        void this.#onWorkloadRequest(notice);
         return;
       case 'store':
         this.#handle?.store.receive(notice);
@@ -309,18 +306,13 @@ export class ThreadNode implements NodeRunner {
     );
   }
 
-  async #onEntityRequest({ id, name, request }: Extract<FromThread, { kind: 'entityRequest' }>): Promise<void> {
+  async #onWorkloadRequest({ id, request }: Extract<FromThread, { kind: 'workloadRequest' }>): Promise<void> {
     try {
-      const entities = await this.#hooks.manageEntities?.(name, request, new AbortController().signal);
-      this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(entities && { entities }) });
+      const workload = await this.#hooks.manageWorkload?.(request, new AbortController().signal);
+      this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(workload && { workload }) });
     } catch (error) {
       this.#post({ kind: 'hookEnded', id, failure: errorMessage(error), states: [] });
     }
-  }
-
-  async #onTaskRequest({ id, set, request }: Extract<FromThread, { kind: 'taskRequest' }>): Promise<void> {
-    const tasks = await this.#hooks.manageTasks?.(set, request, new AbortController().signal);
-    this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(tasks && { tasks }) });
   }
 
   async #onReloadRequested(id: number): Promise<void> {

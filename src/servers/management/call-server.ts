@@ -49,13 +49,12 @@ export class CallServer implements Disposable {
   readonly local: LocalMethods;
 
   constructor(options: ManagementServerOptions, maps: MapHistory) {
-    const { handle, logger, store, access = OPEN_ACCESS, identity, issuer, attachApplication } = options;
-    const { history, reload, manageEntities, manageTasks, probePeers, securing, reportFailure } = options;
+    const { handle, logger, store, access = OPEN_ACCESS, identity, issuer } = options;
+    const { history, reload, securing, reportFailure } = options;
     const protos = loadProtos();
     const forwarder = new LeaderForwarder(handle, identity);
     const counts = this.#counts;
     const parts = {
-      handle,
       forwarder,
       maps,
       protos,
@@ -65,10 +64,11 @@ export class CallServer implements Disposable {
       store,
       identity,
       issuer,
-      attachApplication,
-      manageTasks,
+      history,
+      reload,
+      securing,
     };
-    const context: HandlerContext = { ...parts, history, reload, manageEntities, probePeers, securing, reportFailure };
+    const context: HandlerContext = { ...options, ...parts };
     const interceptors = [
       createLargeResponseInterceptor(reportFailure),
       new PacedCalls(counts, reportFailure).interceptor,

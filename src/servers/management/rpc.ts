@@ -8,14 +8,13 @@ import {
   type StatusObject,
   status,
 } from '@grpc/grpc-js';
+import type { ManageWorkload } from '../../api/manage-workload.ts';
 import type { Caller } from '../../model/security/access.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import { callerOf as callerFrom } from '../../api/access/forwarded-caller.ts';
-import type { ManageEntities } from '../../api/entity-pages.ts';
-import type { ManageTasks } from '../../api/node-host.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Securing } from '../../api/securing.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
@@ -62,8 +61,7 @@ export interface HandlerContext {
   /** Tests the ports of the node's peers, and updates its health report. */
   readonly probePeers?: (() => Promise<void>) | undefined;
   readonly reload: Reload | undefined;
-  readonly manageEntities?: ManageEntities | undefined;
-  readonly manageTasks?: ManageTasks | undefined;
+  readonly manageWorkload?: ManageWorkload | undefined;
   readonly securing: Securing | undefined;
   /** It is undefined if the node is embedded in an application. */
   readonly attachApplication?: AttachApplication | undefined;

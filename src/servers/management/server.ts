@@ -1,11 +1,10 @@
 /** The management port, which accepts connections and passes them to the gRPC server in `call-server.ts`. */
 import type { Socket } from 'node:net';
+import type { ManageWorkload } from '../../api/manage-workload.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
-import type { ManageEntities } from '../../api/entity-pages.ts';
-import type { ManageTasks } from '../../api/node-host.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import type { CallManagement, LocalResponse, LocalCall } from '../../api/local-calls.ts';
@@ -52,8 +51,7 @@ export interface ManagementServerOptions {
   /** Tests the ports of the node's peers, and updates its health report. */
   readonly probePeers?: (() => Promise<void>) | undefined;
   readonly reload?: Reload | undefined;
-  readonly manageEntities?: ManageEntities | undefined;
-  readonly manageTasks?: ManageTasks | undefined;
+  readonly manageWorkload?: ManageWorkload | undefined;
   readonly securing?: Securing | undefined;
   readonly attachApplication?: AttachApplication | undefined;
 }

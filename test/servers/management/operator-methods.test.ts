@@ -278,8 +278,8 @@ describe('requests about entities', () => {
     const { handle, call } = await localLeader(t);
     const notes: string[] = [];
     const history = { note: ({ text }: { text: string }) => void notes.push(text), read: () => Promise.resolve([]) };
-    const manageEntities = t.mock.fn(() => Promise.resolve({ records: [] }));
-    const host = await serve(new FakeNodeHandle(fakeView({ id: 'n2' })), { history, manageEntities });
+    const manageWorkload = t.mock.fn(() => Promise.resolve({ entities: { records: [] } }));
+    const host = await serve(new FakeNodeHandle(fakeView({ id: 'n2' })), { history, manageWorkload });
     t.after(() => host.server.close());
     const tags = { 'ep.entities': host.address };
     const remote = fakeMember({ name: 'n2', tags, management: host.server.endpoint });
@@ -307,11 +307,11 @@ describe('requests about entities', () => {
     const access = users.node();
     const asked: unknown[] = [];
     let outcome: object = { records: [] };
-    const manageEntities = (service: string, request: object): Promise<never> => {
+    const manageWorkload = ({ name: service, request }: { name: string; request: object }): Promise<never> => {
       asked.push({ service, ...request });
-      return Promise.resolve(outcome as never);
+      return Promise.resolve({ entities: outcome } as never);
     };
-    const { handle, call } = await localLeader(t, { access, manageEntities });
+    const { handle, call } = await localLeader(t, { access, manageWorkload });
     const token = await access.logIn('ann', 'secret');
     const ask = (method: string, request: object = {}) =>
       call(`Operations/${method}`, { service: 'shop', className: 'Cart', key: '7', limit: 5, ...request }, token);

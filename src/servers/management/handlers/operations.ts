@@ -105,7 +105,7 @@ export const listFailingAlarms: EntityHandler = entityHandler('ListFailingAlarms
 /** Implements the funk.v1 methods for entities, by passing them to the application of a node that hosts entities. */
 function entityHandler(name: keyof typeof ENTITY_REQUEST_KINDS): EntityHandler {
   const method = `funk.v1.Operations/${name}`;
-  return async ({ handle, access, forwarder, protos, manageEntities }, call) => {
+  return async ({ handle, access, forwarder, protos, manageWorkload }, call) => {
     const service = call.request.service || 'entities';
     const request = toEntityRequest(ENTITY_REQUEST_KINDS[name], call.request);
     const refusal = needsChecks(access, call.caller)
@@ -124,7 +124,9 @@ function entityHandler(name: keyof typeof ENTITY_REQUEST_KINDS): EntityHandler {
         protos.operations[name],
         call.request,
       );
-    const outcome = (await manageEntities?.(service, request, call.signal)) ?? { problem: 'this node has no entities' };
+    if (manageWorkload === undefined) throw new RefusedError('this node has no entities');
+    const { entities } = await manageWorkload({ kind: 'entities', name: service, request }, call.signal);
+    const outcome = entities ?? { problem: 'the application did not respond' };
     if ('records' in outcome) return { entities: [...outcome.records], nextKey: outcome.next ?? '' };
     if (outcome.code === 'FUNK_INVALID_ARGUMENT') throw new InvalidArgumentError(outcome.problem);
     throw new (outcome.code === 'FUNK_OUTCOME_UNKNOWN' ? OutcomeUnknownError : RefusedError)(outcome.problem);

@@ -22,16 +22,18 @@ export type QueryKind = 'count' | 'list' | 'show';
 
 /** Passes a request to this node's application. */
 export async function callApplication(
-  { manageTasks }: HandlerContext,
+  { manageWorkload }: HandlerContext,
   set: string,
   request: TaskRequest,
 ): Promise<TaskPage | undefined> {
-  if (manageTasks === undefined) return undefined;
+  if (manageWorkload === undefined) return undefined;
   const abandon = new AbortController();
-  return await withTimeLimit(manageTasks(set, request, abandon.signal), APPLICATION_TIMEOUT_MS, () => {
+  const response = manageWorkload({ kind: 'tasks', name: set, request }, abandon.signal);
+  const { tasks } = await withTimeLimit(response, APPLICATION_TIMEOUT_MS, () => {
     abandon.abort();
     return new OutcomeUnknownError("the application's event loop is blocked");
   });
+  return tasks;
 }
 
 export function readOwnPages(
