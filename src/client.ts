@@ -12,7 +12,8 @@ export {
   type ReaderOptions,
 } from './client/cluster-reader.ts';
 export type { EndpointFollowOptions, FollowOptions } from './api/watch-iterator.ts';
-export { connectManagement, MANAGEMENT_PORT, type ManagementClient } from './client/client.ts';
+export { connectManagement, type ManagementClient } from './client/client.ts';
+export { MANAGEMENT_PORT } from './client/client-options.ts';
 export type {
   ClusterCredentials,
   ConnectOptions,
@@ -104,7 +105,7 @@ export { PORT_NAMES, type PortKind, portKindAt } from './io/transport/port-kind.
 export { ShardKeyError } from './model/shards/shard-functions.ts';
 export { shardOfKey } from './api/shard-of-key.ts';
 export { type KeyLayout, NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
-export type { ShardHash } from './model/shards/shard-map.ts';
+export type { ShardHash } from './model/shards/shard-hash.ts';
 export type { Owner, ShardMap } from './model/shards/shard-map.ts';
 export type { ShardRange } from './model/shards/shard-settings.ts';
 export {

@@ -78,7 +78,7 @@ export type { KvOperationResult, KvText } from './api/kv/kv-entries.ts';
 export { ShardKeyError } from './model/shards/shard-functions.ts';
 export { shardOfKey } from './api/shard-of-key.ts';
 export { type KeyLayout, NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
-export type { ShardHash } from './model/shards/shard-map.ts';
+export type { ShardHash } from './model/shards/shard-hash.ts';
 export type { ShardReadings } from './node/library/shard-api.ts';
 export type { KeyValue, KvCompare, KvResult, Revision } from './model/kv/kv.ts';
 export {

@@ -32,19 +32,17 @@ export type { ObservedChange, ObserveOptions } from './recipes/observer.ts';
 export type { OnceJob, OnceOptions, OnceResult } from './recipes/locks/once.ts';
 export type { FailedItem, Queue, QueueAddResult, QueueOptions, QueuePutOptions } from './recipes/queue/queue.ts';
 export type { ItemAttempt } from './recipes/queue/queue-delivery.ts';
-export type { FailOptions, QueueItem } from './recipes/queue/queue-item.ts';
+export type { QueueItem } from './recipes/queue/queue-item.ts';
+export type { FailOptions } from './recipes/queue/queue-delivery.ts';
 export type { QueueJob, QueueWorker, WorkOptions } from './recipes/queue/queue-worker.ts';
 export type { QueueCounts } from './model/workloads/recipe-keys.ts';
 export type { RetryOptions } from './recipes/retry-policy.ts';
-export type { Run, Schedule, ScheduledJob, ScheduleOptions } from './recipes/schedule/schedule.ts';
+export type { Schedule, ScheduleOptions } from './recipes/schedule/schedule.ts';
+export type { Run, ScheduledJob } from './recipes/schedule/schedule-definition.ts';
 export type { FailedRun } from './recipes/schedule/schedule-keys.ts';
 export type { Service, Singleton, SingletonOptions } from './recipes/locks/singleton.ts';
-export {
-  NoClientEndpointError,
-  type NodeWithClients,
-  type StoreAddress,
-  type StoreSource,
-} from './recipes/store/source.ts';
+export { NoClientEndpointError, type NodeWithClients, type StoreSource } from './recipes/store/source.ts';
+export type { StoreAddress } from './recipes/store/store-address.ts';
 export type { Transaction, TransactionOptions } from './recipes/transaction.ts';
-export type { WaitOptions } from './recipes/waiting.ts';
+export type { WaitOptions } from './recipes/context.ts';
 export type { GeneratorStream } from './api/stream.ts';

@@ -13,11 +13,12 @@ export type { Ownership } from './model/shards/shard-map.ts';
 export {
   GrpcRouting,
   type GrpcRoutingOptions,
-  type MethodRoute,
   servedOwnership,
   type ServiceRoutes,
 } from './routing/server/grpc-routing.ts';
-export { HttpRouting, type HttpRoutingOptions, type ShardOf } from './routing/server/http-routing.ts';
+export type { MethodRoute } from './routing/server/routed-call.ts';
+export { HttpRouting, type HttpRoutingOptions } from './routing/server/http-routing.ts';
+export type { ShardOf } from './routing/server/http-host.ts';
 export type { ShutDownOptions } from './routing/server/http-shutdown.ts';
 export type { OwnerTls, OwnerTlsSettings } from './routing/server/owner-connections.ts';
 export type { TlsServer } from './routing/server/server-certificates.ts';

@@ -5,7 +5,13 @@ import { codeOnly, importsOf, lineAt } from './tools/source-text.ts';
 import { packageOf, readTracked, resolveRelative, type SourceFile, trackedPaths } from './tools/source-tree.ts';
 import { testFiles } from './tools/test-files.ts';
 
-const CYCLE_FILES_MAX = 15;
+/** The only import cycles, counting the imports of types. Each maps a file to the number of files in its cycle. */
+const CYCLES: Readonly<Record<string, number>> = {
+  // The state's role is a `Leadership`, which acts on that state.
+  'src/core/raft/state.ts': 7,
+  // The runtime creates its components, which reach each other through it, and an entity's method can call entities.
+  'src/entities/runtime.ts': 27,
+};
 
 /**
  * Maps each directory in `src/` to the directories that it may import from. The public entry points, which are the
@@ -45,8 +51,6 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   tasks: 'base model io api node',
   testing: '*',
 };
-/** The interface between a node and what is built on it names types of both sides. It imports no values. */
-const NODE_HOST = 'src/api/node-host.ts';
 /** The only files of a core that other directories may import, besides the file named after the core. */
 const CORE_ENTRIES = ['messages', 'config', 'errors'];
 
@@ -190,7 +194,7 @@ function refusal(path: string, to: string): string | undefined {
   const other = folderOf(to);
   if (mine === undefined || mine === other) return undefined;
   if (other === undefined) return 'nothing inside imports a public entry';
-  const may = path === NODE_HOST ? '*' : (MAY_IMPORT[mine] ?? '');
+  const may = MAY_IMPORT[mine] ?? '';
   if (may !== '*' && !may.split(' ').includes(other)) return `${mine}/ may not import from ${other}/`;
   const core = /^core\/(.*)/.exec(other)?.[1];
   const isEntry = core === undefined || [core, ...CORE_ENTRIES].some((name) => to === `src/${other}/${name}.ts`);
@@ -215,20 +219,27 @@ describe('tidy: directories', () => {
     );
   });
 
-  it(`has no cycle of more than ${CYCLE_FILES_MAX} files in the node core, counting the imports of types`, () => {
-    const files = inSrc.filter(({ path }) => path.startsWith('src/core/cluster/'));
+  it('has no import cycle but the listed ones, counting the imports of types', () => {
+    const files = trackedPaths()
+      .filter((path) => /^(?:src|cmd)\/.*\.tsx?$/.test(path))
+      .map(readTracked);
     const imports = new Map(files.map((file) => [file.path, relativeImports(file).map(({ to }) => to)]));
     const reachedFrom = (start: string): Set<string> => {
-      const reached = new Set([start]);
+      const reached = new Set(imports.get(start));
       for (const path of reached) for (const to of imports.get(path) ?? []) reached.add(to);
       return reached;
     };
     const reach = new Map(files.map(({ path }) => [path, reachedFrom(path)]));
-    const cycles = [...reach].map(([path, reached]) => [...reached].filter((to) => reach.get(to)?.has(path)).sort());
+    const cycleOf = (path: string): string[] => [...(reach.get(path) ?? [])].filter((to) => reach.get(to)?.has(path));
+    const unlisted = files
+      .map(({ path }) => cycleOf(path).sort())
+      .filter((cycle) => cycle.length > 0 && !cycle.some((path) => path in CYCLES));
     none(
-      [...new Set(cycles.filter((cycle) => cycle.length > CYCLE_FILES_MAX).map((cycle) => cycle.join(' ')))],
-      "spell out the members in a component's context, instead of importing the class that has them",
+      [...new Set(unlisted.map((cycle) => cycle.join(' ')))],
+      'move the shared type down, or declare the members that a component uses instead of importing their class',
     );
+    const sizes = Object.fromEntries(Object.keys(CYCLES).map((path) => [path, cycleOf(path).length]));
+    assert.deepEqual(sizes, CYCLES, 'a listed cycle must not grow; if it has shrunk, lower its number');
   });
 
   it('allows only the imports in the table', () => {

@@ -1,8 +1,8 @@
 /** Recognizes a configuration that was written for etcd, and warns wherever etcd would read it differently. */
 import { parseSwitch } from '../../src/config/option-values.ts';
 import type { GivenFlag } from './arguments.ts';
+import type { Setting } from './etcd-findings.ts';
 import { etcdOption } from './etcd-options.ts';
-import type { Setting } from './etcd-settings.ts';
 import type { FileSetting } from './settings-file.ts';
 import type { OptionKey } from '../../src/config/option-types.ts';
 

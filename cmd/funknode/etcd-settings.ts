@@ -1,25 +1,9 @@
 /** Gives etcd's meaning to the settings that were given under etcd's names. */
+import type { Findings, Setting } from './etcd-findings.ts';
 import { etcdOption } from './etcd-options.ts';
 import { translateUrls } from './etcd-urls.ts';
 import { translateValues } from './etcd-values.ts';
 import type { OptionKey } from '../../src/config/option-types.ts';
-
-export interface Setting {
-  readonly value: unknown;
-  readonly source: 'flag' | 'environment' | 'file';
-  /** Where the setting was given, such as `--voters`, `FUNKNODE_VOTERS` or `node.yaml:4:13: voters`. */
-  readonly place: string;
-  /** The name or alias that was used, in kebab-case. */
-  readonly name?: string;
-}
-
-/** What the sources contain besides the options in the table. */
-export interface Findings {
-  readonly problems: string[];
-  readonly warnings: string[];
-  /** The options from `etcd-options.ts`, by name. */
-  readonly etcdOnly: Map<string, Setting>;
-}
 
 export function applyEtcdSettings(given: Map<OptionKey, Setting>, findings: Findings): void {
   translateValues(given, findings.warnings);

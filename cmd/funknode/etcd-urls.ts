@@ -1,7 +1,7 @@
 /** Maps etcd's lists of URLs to funknode's endpoints, most of which have one address. */
 import { isLoopback, isWildcard, parseEndpoint } from '../../src/model/endpoint.ts';
-import type { Findings, Setting } from './etcd-settings.ts';
 import type { OptionKey } from '../../src/config/option-types.ts';
+import type { Findings, Setting } from './etcd-findings.ts';
 
 type Given = Map<OptionKey, Setting>;
 

@@ -4,8 +4,8 @@
  */
 import { readOption } from '../../src/config/option-table.ts';
 import { formatExactDuration } from '../../src/model/text/durations.ts';
-import type { Setting } from './etcd-settings.ts';
 import type { OptionKey } from '../../src/config/option-types.ts';
+import type { Setting } from './etcd-findings.ts';
 
 interface Translation {
   readonly value: string;

@@ -21,6 +21,7 @@ import {
 } from '../../src/config/option-table.ts';
 import { type GivenFlag, SPELLINGS } from './arguments.ts';
 import { parseSwitch } from '../../src/config/option-values.ts';
+import type { Findings, Setting } from './etcd-findings.ts';
 import { type FileSetting, readSettingsFile } from './settings-file.ts';
 import {
   fileDifferences,
@@ -30,7 +31,7 @@ import {
   repeatedFlagDifferences,
 } from './etcd-differences.ts';
 import { etcdOption } from './etcd-options.ts';
-import { applyEtcdSettings, type Findings, type Setting } from './etcd-settings.ts';
+import { applyEtcdSettings } from './etcd-settings.ts';
 import type { OptionKey, ProgramValues } from '../../src/config/option-types.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;

@@ -1,7 +1,7 @@
 /** Sums up the load of single requests in the application's thread, and passes it to the node in batches. */
 import type { Timer } from '../model/ports/timers.ts';
+import { SHARD_COUNT_MAX } from '../model/shards/shard-functions.ts';
 import { LOAD_MAX } from '../model/shards/shard-load.ts';
-import { SHARD_COUNT_MAX } from '../model/shards/shard-map.ts';
 import type { NodeHandle } from './node-handle.ts';
 import { timersOf } from './timers-of.ts';
 

@@ -2,7 +2,6 @@
  * The interface between a `FunkNode` and what is built on it: tasks, recipes, routers and entities. Besides this, they
  * use only the node's public API and its `NodeHandle`.
  */
-import type { Environment } from '../entities/environment.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import type { ShardId } from '../model/ids.ts';
 import type { Timers } from '../model/ports/timers.ts';
@@ -10,11 +9,10 @@ import type { Ownership, ShardMap } from '../model/shards/shard-map.ts';
 import type { EntityOutcome, EntityRequest } from '../model/workloads/entity-requests.ts';
 import type { TaskPage, TaskRequest } from '../model/workloads/task-requests.ts';
 import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
-import type { CreateRunner } from '../node/node-runner.ts';
-import type { Context, ContextDependencies } from '../recipes/context.ts';
 import type { NodeHandle } from './node-handle.ts';
 
-export interface NodeHost {
+/** `Simulated` is what the layer that uses the host needs from a test cluster, besides `Simulation`. */
+export interface NodeHost<Simulated extends object = object> {
   /** The parts that stop with the node. */
   readonly parts: Set<NodePart>;
   /** The node's task sets, by name. */
@@ -26,7 +24,7 @@ export interface NodeHost {
   /** The node's entities, by the `name` in their options. */
   readonly entityServices: Map<string, EntityService>;
   /** It is set only in a test cluster, before the application gets the node. */
-  simulation?: Simulation;
+  simulation?: Simulation & Simulated;
 
   /** Returns undefined until the node has started. */
   handle(): NodeHandle | undefined;
@@ -101,11 +99,8 @@ export interface HostedOwnerships {
 
 /** What a test cluster supplies in place of real clocks, sockets and disks. */
 export interface Simulation {
-  readonly createRunner: CreateRunner;
   /** The timers for the sleeps and restart delays of tasks, which count the jumps of a long `advance`. */
   readonly taskTimers: Pick<Timers, 'after'>;
-  createEntityEnvironment(): Environment;
-  openRecipeContext(options: Pick<ContextDependencies, 'namespace' | 'ttlSeconds'>): Context;
   /** Keeps the cluster's clock from skipping ahead until `work` has settled, because tasks run in real time. */
   inRealTime<Result>(work: Promise<Result>): Promise<Result>;
 }
@@ -121,13 +116,13 @@ export function provideHost(node: object, host: NodeHost): void {
 }
 
 /** Returns the host of a `FunkNode`, or undefined for any other value. */
-export function findHost(node: unknown): NodeHost | undefined {
-  return (node as { readonly [HOST]?: NodeHost } | undefined)?.[HOST];
+export function findHost<Simulated extends object = object>(node: unknown): NodeHost<Simulated> | undefined {
+  return (node as { readonly [HOST]?: NodeHost<Simulated> } | undefined)?.[HOST];
 }
 
 /** Returns the host of a value that is known to be a `FunkNode`. */
-export function hostOf(node: object): NodeHost {
-  const host = findHost(node);
+export function hostOf<Simulated extends object = object>(node: object): NodeHost<Simulated> {
+  const host = findHost<Simulated>(node);
   if (host === undefined) throw new TypeError('the node comes from another version of funknode');
   return host;
 }

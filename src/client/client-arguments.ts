@@ -2,6 +2,7 @@
 import { isIP } from 'node:net';
 import {
   type ArgumentChecks,
+  booleanValue,
   type Check,
   either,
   fields,
@@ -11,25 +12,19 @@ import {
   listOf,
   oneOf,
   optional,
-  recordOf,
   signal,
   text,
-  textOrBytes,
-  booleanValue,
 } from '../base/arguments.ts';
-import type { MethodChecks } from '../api/checked-methods.ts';
-import { address, count, number, signalOptions } from '../api/shared-checks.ts';
+import { address, count, number } from '../api/shared-checks.ts';
 import { optionFields } from '../io/option-fields.ts';
 import { withoutUnsetFields } from '../io/unset-fields.ts';
 import type { ClusterCredentials } from './client-options.ts';
-import type { ManagementClient } from './client.ts';
 
-const texts: Check = optional(listOf(text));
+export const TEXTS: Check = optional(listOf(text));
 const keepalive: Check = optionFields({ timeMs: finiteMilliseconds, timeoutMs: finiteMilliseconds });
-const call: ArgumentChecks = { timeoutMs: optional(finiteMilliseconds), signal: optional(signal) };
-export const CALL_OPTIONS: Check = optional(optionFields(call));
-const options: Check = CALL_OPTIONS;
-const nodeOptions: Check = optional(optionFields({ ...call, node: optional(text) }));
+export const CALL_FIELDS: ArgumentChecks = { timeoutMs: optional(finiteMilliseconds), signal: optional(signal) };
+export const CALL_OPTIONS: Check = optional(optionFields(CALL_FIELDS));
+export const NODE_OPTIONS: Check = optional(optionFields({ ...CALL_FIELDS, node: optional(text) }));
 
 export const ADDRESSES: Check = either(
   'text (host:port), { host, port }, or an array of these',
@@ -93,7 +88,7 @@ export function optionsWithCredentials(checks: ArgumentChecks, others: readonly 
 
 export const CONNECT_OPTIONS: Check = optional(
   optionsWithCredentials({
-    ...call,
+    ...CALL_FIELDS,
     connectTimeoutMs: optional(finiteMilliseconds),
     keepalive: optional(keepalive),
   }),
@@ -101,7 +96,7 @@ export const CONNECT_OPTIONS: Check = optional(
 
 const shardRange: ArgumentChecks = { from: count, to: count };
 const rules: Check = optional(listOf(optionFields({ ...shardRange, node: text })));
-const shardSettings: Check = optionFields({
+export const SHARD_SETTINGS: Check = optionFields({
   balance: optional(oneOf('count', 'load')),
   replicas: optional(count),
   moveCap: optional(count),
@@ -112,113 +107,10 @@ const shardSettings: Check = optionFields({
   unpin: optional(listOf(fields(shardRange))),
   avoid: rules,
   unavoid: rules,
-  exclude: texts,
-  include: texts,
+  exclude: TEXTS,
+  include: TEXTS,
   resize: optional(kinds({ begin: fields({ to: count }), done: fields({}), abort: fields({}) })),
 });
-const rotationStep: Check = optional(optionFields({ exchange: optional(text), dropsFormer: optional(booleanValue) }));
-
-/** The argument checks for each method of `ManagementClient`. */
-export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
-  rejecting: {
-    status: { options: optional(optionFields({ ...call, probe: optional(booleanValue) })) },
-    members: {
-      filter: optional(optionFields({ name: optional(text), status: optional(text), tags: optional(recordOf(text)) })),
-      options,
-    },
-    nodes: { options },
-    endpoints: {
-      query: optional(optionFields({ filter: optional(text), includeInactive: optional(booleanValue) })),
-      options,
-    },
-    shardMap: { query: optional(optionFields({ ownersOnly: optional(booleanValue) })), options },
-    owns: { shard: count, options },
-    planShards: {
-      question: optional(optionFields({ without: texts, joined: texts, change: optional(shardSettings) })),
-      options,
-    },
-    configureShards: { change: shardSettings, options },
-    load: { options },
-    shardDistribution: { options },
-    addNode: { node: text, options },
-    removeNode: { node: text, options },
-    stepDown: { options },
-    drain: { options: nodeOptions },
-    undrain: { options: nodeOptions },
-    takeRestartPermit: {
-      permit: optional(optionFields({ holder: optional(text), node: optional(text), leaseMs: optional(count) })),
-      options,
-    },
-    releaseRestartPermit: { holder: optional(text), options },
-    roundTrip: { from: text, to: optional(text), options },
-    join: { addresses: listOf(text), options },
-    keys: {
-      operation: oneOf('install', 'use', 'remove', 'list'),
-      query: optional(optionFields({ key: optional(text), relayFactor: optional(count) })),
-      options,
-    },
-    sendEvent: {
-      name: text,
-      event: optional(optionFields({ payload: optional(textOrBytes), coalesce: optional(booleanValue) })),
-      options,
-    },
-    forceLeave: { name: text, how: optional(optionFields({ prune: optional(booleanValue) })), options },
-    whoAmI: { options },
-    createToken: {
-      token: optionFields({
-        nodeRole: optional(text),
-        user: optional(text),
-        roles: texts,
-        ttlMs: optional(count),
-        isForOneUse: optional(booleanValue),
-      }),
-      options,
-    },
-    tokens: { options },
-    revokeToken: { id: text, options },
-    revokeAllTokens: { options },
-    finishSecuring: { options },
-    rotateCa: { step: rotationStep, options },
-    users: { options },
-    changeUser: {
-      user: text,
-      change: optionFields({ change: text, roles: texts, password: optional(text) }),
-      options,
-    },
-    changeRole: {
-      role: text,
-      change: optionFields({
-        change: text,
-        key: optional(text),
-        isPrefix: optional(booleanValue),
-        allows: optional(text),
-      }),
-      options,
-    },
-    audit: { limit: optional(count), options },
-  },
-  throwing: {
-    watch: {
-      options: optional(
-        optionFields({
-          signal: optional(signal),
-          deltas: optional(booleanValue),
-          since: optional(fields({ version: count, clusterId: text })),
-        }),
-      ),
-    },
-    query: {
-      question: optionFields({
-        name: text,
-        payload: optional(textOrBytes),
-        nodes: texts,
-        tags: optional(recordOf(text)),
-        wantsAck: optional(booleanValue),
-        relayFactor: optional(count),
-        timeoutMs: optional(count),
-      }),
-      options: signalOptions,
-    },
-    backup: { options: optional(optionFields({ signal: optional(signal), stale: optional(booleanValue) })) },
-  },
-};
+export const ROTATION_STEP: Check = optional(
+  optionFields({ exchange: optional(text), dropsFormer: optional(booleanValue) }),
+);

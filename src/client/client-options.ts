@@ -2,6 +2,8 @@
 import { Metadata } from '@grpc/grpc-js';
 import type { Token__Output } from '../gen/funk/v1/Token.ts';
 import type { ClientMaterial } from '../io/tls/secure-options.ts';
+import { type Endpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
+import { InvalidEndpointError } from './client-errors.ts';
 
 export interface ConnectOptions {
   /** The timeout for each call, in milliseconds. Default: 10,000. */
@@ -116,4 +118,13 @@ export function authorizationMetadata({ token, login }: Partial<ClusterCredentia
     metadata.set('authorization', `Basic ${text}`);
   }
   return metadata;
+}
+
+/** The default port of a management endpoint. */
+export const MANAGEMENT_PORT: number = 7948;
+
+export function managementEndpoint(endpoint: string | Endpoint): Endpoint {
+  const parsed = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;
+  if (parsed === undefined || parsed.port === 0) throw new InvalidEndpointError(invalidEndpointMessage(endpoint));
+  return parsed;
 }

@@ -11,13 +11,33 @@ import type { ExchangeAuthorityResponse__Output } from '../gen/funk/v1/ExchangeA
 import type { WhoAmIResponse__Output } from '../gen/funk/v1/WhoAmIResponse.ts';
 import type { ListNodesResponse__Output } from '../gen/managepb/ListNodesResponse.ts';
 import { deadlineIn } from '../io/deadlines.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { KeyOperation } from '../model/gossip/gossip-request.ts';
-import { checkCall } from '../base/arguments.ts';
-import { checkArguments } from '../api/checked-methods.ts';
-import { address as addressCheck } from '../api/shared-checks.ts';
+import {
+  booleanValue,
+  checkCall,
+  fields,
+  listOf,
+  oneOf,
+  optional,
+  recordOf,
+  signal,
+  text,
+  textOrBytes,
+} from '../base/arguments.ts';
+import { checkArguments, type MethodChecks } from '../api/checked-methods.ts';
+import { address as addressCheck, count, signalOptions } from '../api/shared-checks.ts';
 import { EMPTY_BYTES } from '../base/bytes.ts';
-import { type Endpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
-import { CONNECT_OPTIONS, MANAGEMENT_ARGUMENTS } from './client-arguments.ts';
+import type { Endpoint } from '../model/endpoint.ts';
+import {
+  CALL_FIELDS,
+  CALL_OPTIONS,
+  CONNECT_OPTIONS,
+  NODE_OPTIONS,
+  ROTATION_STEP,
+  SHARD_SETTINGS,
+  TEXTS,
+} from './client-arguments.ts';
 import {
   toWatchChange,
   type KeysAnswer,
@@ -46,13 +66,14 @@ import {
   type ShardSettingsChange,
 } from './client-shards.ts';
 import {
+  authorizationMetadata,
   type ClusterCredentials,
   type ConnectOptions,
   type CreatedToken,
-  type ManagementCallOptions,
-  type RoleChange,
-  authorizationMetadata,
   type CreateTokenOptions,
+  type ManagementCallOptions,
+  managementEndpoint,
+  type RoleChange,
   type UserChange,
   type WatchOptions,
 } from './client-options.ts';
@@ -60,14 +81,11 @@ import { retryWhileBusy } from './busy-nodes.ts';
 import type { ClientConnection } from './client-connection.ts';
 import { openConnection, readStream, toClientError } from './management-calls.ts';
 import { OperationsClient } from './operations-client.ts';
-import { CallRefusedError, InvalidEndpointError } from './client-errors.ts';
+import { CallRefusedError } from './client-errors.ts';
 import type { Protos } from '../api/management/protos.ts';
 import { type CallableMethod, callUnary } from '../api/management/unary-call.ts';
 import { withDefaultCredentials } from './secret-credentials.ts';
 import { type GeneratorStream, generatorStream } from '../api/stream.ts';
-
-/** The default port of a management endpoint. */
-export const MANAGEMENT_PORT: number = 7948;
 
 /**
  * Connects to a node's management endpoint, given as `host:port`. If the port is omitted, it defaults to 7948.
@@ -83,11 +101,110 @@ export async function connectManagement(
   return new ManagementClient(await openConnection(managementEndpoint(endpoint), withDefaultCredentials(options)));
 }
 
-export function managementEndpoint(endpoint: string | Endpoint): Endpoint {
-  const parsed = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;
-  if (parsed === undefined || parsed.port === 0) throw new InvalidEndpointError(invalidEndpointMessage(endpoint));
-  return parsed;
-}
+/** The argument checks for each method of `ManagementClient`. */
+const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
+  rejecting: {
+    status: { options: optional(optionFields({ ...CALL_FIELDS, probe: optional(booleanValue) })) },
+    members: {
+      filter: optional(optionFields({ name: optional(text), status: optional(text), tags: optional(recordOf(text)) })),
+      options: CALL_OPTIONS,
+    },
+    nodes: { options: CALL_OPTIONS },
+    endpoints: {
+      query: optional(optionFields({ filter: optional(text), includeInactive: optional(booleanValue) })),
+      options: CALL_OPTIONS,
+    },
+    shardMap: { query: optional(optionFields({ ownersOnly: optional(booleanValue) })), options: CALL_OPTIONS },
+    owns: { shard: count, options: CALL_OPTIONS },
+    planShards: {
+      question: optional(optionFields({ without: TEXTS, joined: TEXTS, change: optional(SHARD_SETTINGS) })),
+      options: CALL_OPTIONS,
+    },
+    configureShards: { change: SHARD_SETTINGS, options: CALL_OPTIONS },
+    load: { options: CALL_OPTIONS },
+    shardDistribution: { options: CALL_OPTIONS },
+    addNode: { node: text, options: CALL_OPTIONS },
+    removeNode: { node: text, options: CALL_OPTIONS },
+    stepDown: { options: CALL_OPTIONS },
+    drain: { options: NODE_OPTIONS },
+    undrain: { options: NODE_OPTIONS },
+    takeRestartPermit: {
+      permit: optional(optionFields({ holder: optional(text), node: optional(text), leaseMs: optional(count) })),
+      options: CALL_OPTIONS,
+    },
+    releaseRestartPermit: { holder: optional(text), options: CALL_OPTIONS },
+    roundTrip: { from: text, to: optional(text), options: CALL_OPTIONS },
+    join: { addresses: listOf(text), options: CALL_OPTIONS },
+    keys: {
+      operation: oneOf('install', 'use', 'remove', 'list'),
+      query: optional(optionFields({ key: optional(text), relayFactor: optional(count) })),
+      options: CALL_OPTIONS,
+    },
+    sendEvent: {
+      name: text,
+      event: optional(optionFields({ payload: optional(textOrBytes), coalesce: optional(booleanValue) })),
+      options: CALL_OPTIONS,
+    },
+    forceLeave: { name: text, how: optional(optionFields({ prune: optional(booleanValue) })), options: CALL_OPTIONS },
+    whoAmI: { options: CALL_OPTIONS },
+    createToken: {
+      token: optionFields({
+        nodeRole: optional(text),
+        user: optional(text),
+        roles: TEXTS,
+        ttlMs: optional(count),
+        isForOneUse: optional(booleanValue),
+      }),
+      options: CALL_OPTIONS,
+    },
+    tokens: { options: CALL_OPTIONS },
+    revokeToken: { id: text, options: CALL_OPTIONS },
+    revokeAllTokens: { options: CALL_OPTIONS },
+    finishSecuring: { options: CALL_OPTIONS },
+    rotateCa: { step: ROTATION_STEP, options: CALL_OPTIONS },
+    users: { options: CALL_OPTIONS },
+    changeUser: {
+      user: text,
+      change: optionFields({ change: text, roles: TEXTS, password: optional(text) }),
+      options: CALL_OPTIONS,
+    },
+    changeRole: {
+      role: text,
+      change: optionFields({
+        change: text,
+        key: optional(text),
+        isPrefix: optional(booleanValue),
+        allows: optional(text),
+      }),
+      options: CALL_OPTIONS,
+    },
+    audit: { limit: optional(count), options: CALL_OPTIONS },
+  },
+  throwing: {
+    watch: {
+      options: optional(
+        optionFields({
+          signal: optional(signal),
+          deltas: optional(booleanValue),
+          since: optional(fields({ version: count, clusterId: text })),
+        }),
+      ),
+    },
+    query: {
+      question: optionFields({
+        name: text,
+        payload: optional(textOrBytes),
+        nodes: TEXTS,
+        tags: optional(recordOf(text)),
+        wantsAck: optional(booleanValue),
+        relayFactor: optional(count),
+        timeoutMs: optional(count),
+      }),
+      options: signalOptions,
+    },
+    backup: { options: optional(optionFields({ signal: optional(signal), stale: optional(booleanValue) })) },
+  },
+};
 
 /**
  * A client for a node's management endpoint. Any call can reject with CallRefusedError, TimedOutError or

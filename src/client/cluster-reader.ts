@@ -14,9 +14,8 @@ import {
   distinctValues,
 } from '../api/watch-iterator.ts';
 import { optionFields } from '../io/option-fields.ts';
-import { MANAGEMENT_PORT } from './client.ts';
 import { ADDRESSES, optionsWithCredentials } from './client-arguments.ts';
-import type { ClusterCredentials } from './client-options.ts';
+import { type ClusterCredentials, MANAGEMENT_PORT } from './client-options.ts';
 import { InvalidEndpointError } from './client-errors.ts';
 import { ClusterWatch } from './cluster-watch.ts';
 import {

@@ -12,8 +12,8 @@ import { signerOf } from '../io/tls/ca-rotation.ts';
 import { NodeNotReachedError, fetchPresentedNode } from '../io/tls/presented-ca.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { certificateByToken, requestRenewedCertificate } from './certificate-request.ts';
-import { managementEndpoint } from './client.ts';
 import { isSecretDomain } from '../model/security/identity.ts';
+import { managementEndpoint } from './client-options.ts';
 
 const USER_SUBJECT = { nodeId: '', hosts: [], clusterName: '' };
 

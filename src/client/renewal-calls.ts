@@ -1,8 +1,13 @@
 /** Makes the calls that renew a credential, at whichever node responds. */
+import { CHANNEL_OPTIONS } from '../api/management/grpc-options.ts';
+import { loadProtos } from '../api/management/protos.ts';
+import { callUnary } from '../api/management/unary-call.ts';
+import { deadlineIn } from '../io/deadlines.ts';
 import type { Credential } from '../io/tls/credential-file.ts';
-import { type Endpoint, formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
+import { grpcClient } from '../io/tls/grpc-client.ts';
+import { SecureConnect } from '../io/tls/secure-connect.ts';
+import { type Endpoint, formatEndpoint, grpcTarget, parseEndpoint } from '../model/endpoint.ts';
 import { CallRefusedError } from './client-errors.ts';
-import { connectManagement } from './client.ts';
 import { isCaBeingRotated, renewLogin } from './login.ts';
 
 const CALL_TIMEOUT_MS = 10_000;
@@ -36,10 +41,15 @@ export function renewAtAnyNode(credential: Credential, search: RenewalNodes): Pr
 }
 
 async function listVoters(at: Endpoint, { certificate, key, authorities, domain }: Credential): Promise<Endpoint[]> {
-  // Without a user, this client starts no renewal of its own.
-  using client = await connectManagement(at, { credentials: { certificate, key, authorities, domain } });
-  const { members } = await client.members({ status: 'alive' });
-  return members.filter(({ kind }) => kind === 'voter').flatMap((one) => parseEndpoint(one.managementAddress) ?? []);
+  const material = { certificate, key, authorities, domain };
+  const client = grpcClient(new SecureConnect({ plain: 'refused', material }), grpcTarget(at), CHANNEL_OPTIONS);
+  try {
+    const options = { deadline: deadlineIn(CALL_TIMEOUT_MS), signal: undefined, errorOf: (error: Error) => error };
+    const { members } = await callUnary(client, loadProtos().node.ListMembers, { status: 'alive' }, options);
+    return members.filter(({ kind }) => kind === 'voter').flatMap((one) => parseEndpoint(one.managementAddress) ?? []);
+  } finally {
+    client.close();
+  }
 }
 
 /** If all nodes fail, it rejects with a refusal if there was one, because that says more than a connection error. */

@@ -1,5 +1,6 @@
 /** A cluster's state, built from the messages in a watch stream. */
-import { NO_STANDBY, type ShardHash, type ShardMap as ShardMapModel } from '../model/shards/shard-map.ts';
+import type { ShardHash } from '../model/shards/shard-hash.ts';
+import { NO_STANDBY, type ShardMap as ShardMapModel } from '../model/shards/shard-map.ts';
 import { type ClusterState, reuseUnchanged, type SeenMember } from '../model/node/cluster-source.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
 import { type Boot, isClusterId, isNodeId, type LogIndex, type NodeId } from '../model/ids.ts';

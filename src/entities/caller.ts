@@ -151,7 +151,8 @@ export class Caller {
         : run.job.request.deadline + OVERRUN_MS;
     // A method has its own lanes, because a shard that is being released accepts its calls but not those of others.
     const laneKey = kind !== 'call' && kind !== 'delete' ? String(number) : run ? `${run.id} ${entity}` : entity;
-    const lane = this.#lanes.getOrInsertComputed(laneKey, () => new Lane(this.#runtime, entity));
+    const lane = this.#lanes.get(laneKey) ?? new Lane(this.#runtime, entity);
+    this.#lanes.set(laneKey, lane);
     // The calls of `onActivate` have their own IDs, and are not part of the call that has triggered it.
     const parent = inherited && run?.job;
     parent?.onNestedIdTaken();

@@ -45,3 +45,8 @@ export interface Environment {
   readonly network: EntityNetwork;
   readonly openMapSource: () => Promise<MapSource>;
 }
+
+/** What a test cluster supplies to entities. */
+export interface SimulatedEntities {
+  createEntityEnvironment(): Environment;
+}

@@ -23,7 +23,7 @@ import { FirstShapes } from './store/first-shapes.ts';
 import { containCrashes } from './hosting/containment.ts';
 import type { Entities } from './entities.ts';
 import type { EntityClass } from './entity.ts';
-import type { EntityNetwork, MapSource } from './environment.ts';
+import type { EntityNetwork, MapSource, SimulatedEntities } from './environment.ts';
 import { EntityError } from './errors.ts';
 import { Host } from './hosting/host.ts';
 import { Links } from './calls/links.ts';
@@ -105,7 +105,7 @@ export class EntityRuntime implements EntityService {
     this.firstShapes = new FirstShapes(node.kv, name);
     this.database = postgres === undefined || !this.isHost ? undefined : new PostgresStore(postgres, name);
     this.store = wrapStore(this.database ?? this.clusterStore);
-    const simulated = this.nodeHost.simulation?.createEntityEnvironment();
+    const simulated = hostOf<SimulatedEntities>(node).simulation?.createEntityEnvironment();
     this.timers = simulated?.timers ?? SYSTEM_TIMERS;
     this.wall = simulated?.wall ?? (() => CLOCK.wall());
     this.network = simulated?.network ?? new TcpNetwork(node, port);

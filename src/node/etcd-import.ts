@@ -8,8 +8,7 @@ import { convertEtcdSnapshot, type EtcdSnapshot } from '../io/offline/etcd-snaps
 import { optionFields } from '../io/option-fields.ts';
 import { randomHex } from '../io/storage/node-storage.ts';
 import type { DataId, NodeId } from '../model/ids.ts';
-import { DEFAULT_SHARD_HASH } from '../model/shards/shard-hash.ts';
-import type { ShardHash } from '../model/shards/shard-map.ts';
+import { DEFAULT_SHARD_HASH, type ShardHash } from '../model/shards/shard-hash.ts';
 
 const LOOPBACK = '127.0.0.1';
 const NO_START = { startedAt: 0, startedWallMs: 0, hasReleaseHook: false, hasAcquireHook: false, startsLoading: false };

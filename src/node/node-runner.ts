@@ -37,6 +37,11 @@ export interface NodeRunnerHooks {
 
 export type CreateRunner = (config: NodeConfig, hooks: NodeRunnerHooks) => NodeRunner;
 
+/** What a test cluster supplies to a node. */
+export interface SimulatedRunner {
+  readonly createRunner: CreateRunner;
+}
+
 /** The call requires a running node. */
 export class NotRunningError extends FunkError {
   readonly code = 'FUNK_NOT_RUNNING';

@@ -14,9 +14,8 @@ import { recipePrefix } from '../model/workloads/recipe-keys.ts';
 import { CoordinationClosedError, LostError } from './errors.ts';
 import type { Clocks } from './lease-clock.ts';
 import { type AbortWork, RunningWork } from './running-work.ts';
-import type { ScheduleDefinition } from './schedule/schedule.ts';
+import type { ScheduleDefinition } from './schedule/schedule-definition.ts';
 import { manyListeners, Session } from './session.ts';
-import type { WaitOptions } from './waiting.ts';
 import { stallReporter } from './stall-reports.ts';
 import { type Caller, reading } from './store/store.ts';
 import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
@@ -41,6 +40,11 @@ export interface ContextDependencies {
   readonly processes?: LocalProcesses | undefined;
   readonly namespace: string;
   readonly ttlSeconds: number;
+}
+
+/** What a test cluster supplies to the recipes. */
+export interface SimulatedRecipes {
+  openRecipeContext(options: Pick<ContextDependencies, 'namespace' | 'ttlSeconds'>): Context;
 }
 
 export class Context {
@@ -369,4 +373,14 @@ function closedError(cause?: Error): CoordinationClosedError {
 
 function newLeaseId(): LeaseId {
   return String(randomInt(1, LEASE_IDS));
+}
+
+export interface WaitOptions {
+  /** Aborts the wait. The call then rejects with the signal's abort reason, and does not acquire anything. */
+  readonly signal?: AbortSignal;
+  /**
+   * How long to wait, in milliseconds. The call ends at most 400 ms later, even if the store is unreachable. With 0,
+   * the call makes one attempt, and succeeds only if it does not have to wait. Default: no limit.
+   */
+  readonly timeoutMs?: number;
 }

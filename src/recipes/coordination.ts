@@ -23,7 +23,7 @@ import { findHost } from '../api/node-host.ts';
 import { optionFields } from '../io/option-fields.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { barrier } from './locks/barrier.ts';
-import { Context } from './context.ts';
+import { Context, type SimulatedRecipes, type WaitOptions } from './context.ts';
 import { Counter } from './counter.ts';
 import type { CronTimes } from './schedule/cron.ts';
 import { type Leader, lead, leaders, type LeadOptions } from './locks/election.ts';
@@ -38,14 +38,15 @@ import { OBSERVE_OPTIONS, observe, type ObservedChange, type ObserveOptions } fr
 import { ONCE_OPTIONS, once, type OnceJob, type OnceOptions, type OnceResult } from './locks/once.ts';
 import { Queue, type QueueOptions } from './queue/queue.ts';
 import { RETRY_CHECKS } from './retry-policy.ts';
-import { Schedule, type ScheduledJob, type ScheduleOptions } from './schedule/schedule.ts';
+import type { ScheduledJob } from './schedule/schedule-definition.ts';
+import { Schedule, type ScheduleOptions } from './schedule/schedule.ts';
 import { ScheduleKeys } from './schedule/schedule-keys.ts';
 import { announce, track } from './services.ts';
 import { type Service, Singleton, type SingletonOptions } from './locks/singleton.ts';
 import { stopWithNode } from './stop-with-node.ts';
 import { localProcessesFor, openStore, SOURCE, type StoreSource } from './store/source.ts';
 import { type Transaction, transaction, type TransactionOptions } from './transaction.ts';
-import { WAIT_CHECKS, WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
+import { WAIT_CHECKS, WAIT_OPTIONS } from './waiting.ts';
 import { KV_REQUEST_BYTES_MAX } from '../model/kv/kv.ts';
 import { type GeneratorStream, generatorStream } from '../api/stream.ts';
 
@@ -304,7 +305,7 @@ export function coordination(source: StoreSource, options: CoordinationOptions):
   const store = openStore(source, options.credentials);
   const settings = { namespace, ttlSeconds: Math.ceil(ttlMs / 1_000) };
   const context =
-    findHost(source)?.simulation?.openRecipeContext(settings) ??
+    findHost<SimulatedRecipes>(source)?.simulation?.openRecipeContext(settings) ??
     new Context({
       store,
       clocks: new SystemClock(),

@@ -3,7 +3,7 @@ import { textOrBytes } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
-import type { Context } from './context.ts';
+import type { Context, WaitOptions } from './context.ts';
 import type { LostError } from './errors.ts';
 import { callGuarded } from './failure-reports.ts';
 import { Hold } from './hold.ts';
@@ -13,7 +13,7 @@ import type { Session } from './session.ts';
 import { stallReporter } from './stall-reports.ts';
 import { type Caller, created, putting, reading } from './store/store.ts';
 import { takeTurn } from './locks/wait-queue.ts';
-import { Waiting, type WaitOptions } from './waiting.ts';
+import { Waiting } from './waiting.ts';
 
 const RETRY_MS = 1_000;
 

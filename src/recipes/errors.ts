@@ -1,5 +1,7 @@
 /** The errors that recipes throw. Their `code` values are stable. */
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { FunkError } from '../base/errors.ts';
+import { UnreachableError } from '../client/client-errors.ts';
 
 /**
  * A lock, permit, leadership or key has been lost, because the lease expired or its key was deleted. The message
@@ -60,4 +62,9 @@ export class WorkFailedError extends FunkError {
  */
 export class ClockSkewError extends FunkError {
   readonly code = 'FUNK_CLOCK_SKEW';
+}
+
+/** Returns true if the store did not respond or the lease was lost, in which case a retry may succeed. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof UnreachableError || error instanceof OutcomeUnknownError || error instanceof LostError;
 }

@@ -7,7 +7,7 @@ import { optionFields } from '../io/option-fields.ts';
 import { settledWithin } from '../io/with-timeout.ts';
 import type { KeyRange, KvEvent, Revision, StoreQuery } from '../model/kv/kv.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import type { Context } from './context.ts';
+import type { Context, WaitOptions } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import { type Caller, type ReadResult, UNREACHABLE_AFTER_MS } from './store/store.ts';
 
@@ -15,16 +15,6 @@ import { type Caller, type ReadResult, UNREACHABLE_AFTER_MS } from './store/stor
 const GRACE_MS = 400;
 /** A call with a timeout of 0 makes one attempt, which it abandons if the store is silent for this long. */
 const SINGLE_ATTEMPT_MS = 2_000;
-
-export interface WaitOptions {
-  /** Aborts the wait. The call then rejects with the signal's abort reason, and does not acquire anything. */
-  readonly signal?: AbortSignal;
-  /**
-   * How long to wait, in milliseconds. The call ends at most 400 ms later, even if the store is unreachable. With 0,
-   * the call makes one attempt, and succeeds only if it does not have to wait. Default: no limit.
-   */
-  readonly timeoutMs?: number;
-}
 
 export const WAIT_CHECKS: ArgumentChecks = { signal: optional(signal), timeoutMs: optional(milliseconds) };
 export const WAIT_OPTIONS: Check = optional(optionFields(WAIT_CHECKS));

@@ -1,7 +1,8 @@
 /** Connects the entities in a test cluster in memory. The connections follow partitions, pauses and kills. */
 import type { Channel, ChannelListener, EntityNetwork, MapSource } from '../entities/environment.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
-import type { ProcessEnvironment } from './node-process.ts';
+import type { ClusterClock } from './cluster-clock.ts';
+import type { ProcessClock } from './process-clock.ts';
 
 const LATENCY_MS = 0.1;
 /** A connection across a partition fails after this time. */
@@ -14,14 +15,21 @@ type Accept = (channel: Channel) => ChannelListener;
 /** The listeners in a cluster, by address. */
 export type EntityListeners = Map<string, { readonly network: SimulatedEntityNetwork; readonly accept: Accept }>;
 
+interface EntityEnvironment {
+  readonly host: string;
+  readonly network: { readonly entityListeners: EntityListeners; sideOf(host: string): number };
+  readonly clusterClock: ClusterClock;
+  readonly clock: ProcessClock;
+}
+
 export class SimulatedEntityNetwork implements EntityNetwork {
-  readonly #environment: ProcessEnvironment;
+  readonly #environment: EntityEnvironment;
   readonly #connections: Set<() => void> = new Set();
   readonly #readState: MapSource['clusterState'];
   #address = '';
   #isClosed = false;
 
-  constructor(environment: ProcessEnvironment, clusterState: MapSource['clusterState']) {
+  constructor(environment: EntityEnvironment, clusterState: MapSource['clusterState']) {
     this.#environment = environment;
     this.#readState = clusterState;
   }

@@ -8,7 +8,7 @@ import { abortable } from '../api/abortable.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { NotReadyError } from '../node/library/node-ready.ts';
 import { NotRunningError } from '../node/node-runner.ts';
-import type { Run, ScheduledJob } from '../recipes/schedule/schedule.ts';
+import type { Run, ScheduledJob } from '../recipes/schedule/schedule-definition.ts';
 import type { Timetable } from '../recipes/schedule/timetable.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 

@@ -2,11 +2,11 @@
 import { hostOf } from '../api/node-host.ts';
 import { checkCall, optional } from '../base/arguments.ts';
 import type { NodeConfig } from '../config/node-config.ts';
-import type { Environment } from '../entities/environment.ts';
+import type { Environment, SimulatedEntities } from '../entities/environment.ts';
 import { FunkNode, type FunkNodeHooks } from '../node/library/funk-node.ts';
 import { HOOKS } from '../node/library/node-arguments.ts';
-import type { CreateRunner } from '../node/node-runner.ts';
-import type { ContextDependencies } from '../recipes/context.ts';
+import type { CreateRunner, SimulatedRunner } from '../node/node-runner.ts';
+import type { ContextDependencies, SimulatedRecipes } from '../recipes/context.ts';
 import { NodeStore } from '../recipes/store/node-store.ts';
 import type { StoreNode } from '../recipes/store/node-watches.ts';
 import type { Clocks } from '../recipes/lease-clock.ts';
@@ -38,7 +38,7 @@ export class TestNode {
       return process;
     };
     const node = new FunkNode(config, this.#hooks);
-    const host = hostOf(node);
+    const host = hostOf<SimulatedRunner & SimulatedEntities & SimulatedRecipes>(node);
     this.#handle = new Promise((resolve) => host.whenStarted(() => resolve(host.handle() as StoreNode)));
     host.simulation = {
       createRunner,

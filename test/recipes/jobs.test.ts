@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Term } from '../../src/recipes/hold.ts';
-import type { Run } from '../../src/recipes/schedule/schedule.ts';
+import type { Run } from '../../src/recipes/schedule/schedule-definition.ts';
 import { type FakeProcess, FakeWorld, settled, TTL_MS } from './fake-world.ts';
 
 const MINUTE_MS = 60_000;

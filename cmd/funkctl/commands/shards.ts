@@ -17,8 +17,7 @@ import { NodeNames } from '../../../src/model/text/node-names.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
-import { parseIntegerKey, shardIn } from '../../../src/model/shards/shard-hash.ts';
-import type { ShardHash } from '../../../src/model/shards/shard-map.ts';
+import { parseIntegerKey, type ShardHash, shardIn } from '../../../src/model/shards/shard-hash.ts';
 
 // `funkctl shards` shows each node's shards and load, and `funkctl shards show` shows the owner of one shard.
 

@@ -1,7 +1,7 @@
 /**
  * The parts of `ClusterContext` that belong to no component. Each component declares an interface with what it uses of
  * these and of the other components. It picks members from a class that it may import, and spells them out where the
- * import would make a large cycle (`test/tidy.test.ts`).
+ * import would make a cycle (`test/tidy.test.ts`).
  */
 import type { BytePool } from '../../base/byte-pool.ts';
 import type { MonotonicMs } from '../../base/machine.ts';

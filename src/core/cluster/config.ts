@@ -3,10 +3,10 @@ import type { AbandonedCluster } from '../../model/cluster/abandoned-cluster.ts'
 import type { Boot, ClusterId, NodeId, DataId } from '../../model/ids.ts';
 import type { AutoCompaction } from '../../model/kv/kv.ts';
 import type { NodeKind } from '../../model/node/node-state.ts';
-import type { ShardHash } from '../../model/shards/shard-map.ts';
 import type { Timing } from '../../model/cluster/timing.ts';
 import type { NodeLocation } from '../../model/node/node-location.ts';
 import type { Yielded } from '../../model/cluster/yielded-cluster.ts';
+import type { ShardHash } from '../../model/shards/shard-hash.ts';
 import type { RaftConfig } from '../raft/config.ts';
 import type { LivenessConfig } from '../liveness/config.ts';
 import type { SerfConfig } from '../serf/config.ts';

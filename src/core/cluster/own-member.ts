@@ -21,27 +21,57 @@ import { REJOIN_ADVICE } from '../../model/text/recovery-advice.ts';
 import type { RaftEvent, RaftOutcome } from '../raft/messages.ts';
 import { Sharding } from '../sharding/sharding.ts';
 import { nextEpoch } from '../sharding/sharding.ts';
-import type { ClusterContext } from './context.ts';
+import type { BaseContext } from './base-context.ts';
 import { warn } from './effects.ts';
-import { KvService } from './kv/kv-service.ts';
-import { KvWatches } from './kv/kv-watches.ts';
+import type { LivenessWatch } from './health/liveness-watch.ts';
+import type { ClusterBoundary } from './identity/cluster-boundary.ts';
+import type { ClusterIdentity } from './identity/cluster-identity.ts';
+import { KvService, type KvServiceContext } from './kv/kv-service.ts';
+import { KvWatches, type KvWatchesContext } from './kv/kv-watches.ts';
 import type { ClusterEffect } from './messages.ts';
-import { Features } from './replica/features.ts';
-import { NumberRecords } from './replica/number-records.ts';
-import { Proposals } from './replica/proposals.ts';
-import { Replica } from './replica/replica.ts';
+import type { Gossip } from './peers/gossip.ts';
+import { Features, type FeaturesContext } from './replica/features.ts';
+import { NumberRecords, type NumberRecordsContext } from './replica/number-records.ts';
+import { Proposals, type ProposalsContext } from './replica/proposals.ts';
+import { Replica, type ReplicaContext } from './replica/replica.ts';
 import type { Applied } from './replica/replicated-state.ts';
-import { LoadReports } from './shards/load-reports.ts';
-import { ShardingDriver } from './shards/sharding-driver.ts';
-import { ClusterTiming } from './timing/cluster-timing.ts';
-import { TimingChanges } from './timing/timing-changes.ts';
-import { Autopilot } from './voters/autopilot.ts';
-import { ClusterSize } from './voters/cluster-size.ts';
-import { Pauses } from './voters/pauses.ts';
-import { RestartPermits } from './voters/restart-permits.ts';
-import { ClusterHash } from './shards/cluster-hash.ts';
+import type { Requests } from './requests.ts';
+import { LoadReports, type LoadReportsContext } from './shards/load-reports.ts';
+import type { ShardHolds } from './shards/shard-holds.ts';
+import { ShardingDriver, type ShardingDriverContext } from './shards/sharding-driver.ts';
+import { ClusterTiming, type ClusterTimingContext } from './timing/cluster-timing.ts';
+import { TimingChanges, type TimingChangesContext } from './timing/timing-changes.ts';
+import { Autopilot, type AutopilotContext } from './voters/autopilot.ts';
+import { ClusterSize, type ClusterSizeContext } from './voters/cluster-size.ts';
+import { Pauses, type PausesContext } from './voters/pauses.ts';
+import { RestartPermits, type RestartPermitsContext } from './voters/restart-permits.ts';
+import { ClusterHash, type ClusterHashContext } from './shards/cluster-hash.ts';
 
 const DATA_LOST = `this node may have lost votes and entries that it acknowledged. ${REJOIN_ADVICE}`;
+
+export type OwnMemberContext = Pick<BaseContext, 'config' | 'hasChanged' | 'random' | 'wallMs'> &
+  AutopilotContext &
+  ClusterHashContext &
+  ClusterSizeContext &
+  ClusterTimingContext &
+  FeaturesContext &
+  KvServiceContext &
+  KvWatchesContext &
+  LoadReportsContext &
+  NumberRecordsContext &
+  PausesContext &
+  ProposalsContext &
+  ReplicaContext &
+  RestartPermitsContext &
+  ShardingDriverContext &
+  TimingChangesContext & {
+    readonly boundary: Pick<ClusterBoundary, 'own'>;
+    readonly clusterIdentity: Pick<ClusterIdentity, 'supersededBy'>;
+    readonly gossip: Pick<Gossip, 'changeTags' | 'onRemovals'>;
+    readonly livenessWatch: Pick<LivenessWatch, 'refreshSoon'>;
+    readonly requests: Pick<Requests, 'onRaftReply'>;
+    readonly shardHolds: Pick<ShardHolds, 'onRoleChanged'>;
+  };
 
 export class OwnMember {
   readonly self: MemberId;
@@ -59,10 +89,10 @@ export class OwnMember {
   readonly kv: KvService;
   readonly watches: KvWatches;
   readonly loadReports: LoadReports;
-  readonly #context: ClusterContext;
+  readonly #context: OwnMemberContext;
   #shardingDriver: ShardingDriver;
 
-  constructor(context: ClusterContext, self: MemberId, boot: Boot, now: MonotonicMs) {
+  constructor(context: OwnMemberContext, self: MemberId, boot: Boot, now: MonotonicMs) {
     this.#context = context;
     this.self = self;
     this.replica = new Replica(context);

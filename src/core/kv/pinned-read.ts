@@ -5,19 +5,14 @@
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { Steps, Work } from '../../base/steps.ts';
-import {
-  type ItemList,
-  ListExpiredError,
-  type PinnedLists,
-  SMALL_RESULT_BYTES,
-  type SizedList,
-  ITEM_OVERHEAD_BYTES,
-} from '../../model/kv/item-list.ts';
+import { ITEM_OVERHEAD_BYTES, ListExpiredError, type SizedList, SMALL_RESULT_BYTES } from '../../model/kv/item-list.ts';
 import type {
+  ItemList,
   KeyValue,
   KvReply,
   KvResult,
   LeaseId,
+  PinnedLists,
   Revision,
   StoreCompare,
   StoreOperation,

@@ -1,8 +1,8 @@
 /** The settings of the shard ownership protocol. ownership.md section 6 explains how they depend on each other. */
 import { followLagMs, followPace } from '../../model/cluster/follow-pace.ts';
-import { SHARD_COUNT_MAX } from '../../model/shards/shard-map.ts';
 import { electionWarning, type Timing, type TimingRecord } from '../../model/cluster/timing.ts';
 import { DEFAULT_TIMING } from '../../model/cluster/timing-steps.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-functions.ts';
 
 export { LEASE_MARGIN_MS } from '../../model/cluster/timing.ts';
 

@@ -12,14 +12,12 @@ import type {
 import type { LeaseMessage, LeaseRefusalReason } from '../../wire/sharding/lease.ts';
 import type { ShardCommand, WrittenShardCommand } from '../../wire/sharding/map-entry.ts';
 import type { ShardingTiming } from './config.ts';
-import type { FailingApplications } from './placement/failing-applications.ts';
 import type { NodeTraits } from './placement/targets.ts';
 import type { Hold } from './leases/flapping.ts';
 
 export type { LeaseMessage, LeaseRefusalReason, LeaseRenew } from '../../wire/sharding/lease.ts';
 export type { ShardCommand, ShardCommit, WrittenShardCommand } from '../../wire/sharding/map-entry.ts';
 
-export type { FailingApplications } from './placement/failing-applications.ts';
 export type { Deployment, NodeTraits } from './placement/targets.ts';
 
 export interface PriorLeaseHolder {
@@ -230,3 +228,11 @@ export type ShardingEvent =
    */
   | { readonly kind: 'applicationsSpared'; readonly spared: FailingApplications | undefined }
   | { readonly kind: 'drained' };
+
+/** Describes a situation in which most applications are failing, so that their shards stay in place. */
+export interface FailingApplications {
+  /** The number of applications that are failing or have started to fail. */
+  readonly failing: number;
+  /** The number of nodes that can take shards. */
+  readonly of: number;
+}

@@ -3,6 +3,7 @@ import type { NodeId } from '../../model/ids.ts';
 import { isNodeId } from '../../model/ids.ts';
 import { isRuleTarget } from '../../model/shards/node-selector.ts';
 import { resizeLimitText } from '../../model/shards/shard-count-warning.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-functions.ts';
 import type { ShardMap } from '../../model/shards/shard-map.ts';
 import type { ShardResize, ShardSettingsChange } from '../../model/shards/shard-plan.ts';
 import {
@@ -18,7 +19,6 @@ import {
   type ShardSettings,
   WORKER_QUARANTINE_MS_MAX,
 } from '../../model/shards/shard-settings.ts';
-import { SHARD_COUNT_MAX } from '../../model/shards/shard-map.ts';
 
 type Numbering = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
 

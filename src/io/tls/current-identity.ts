@@ -1,9 +1,14 @@
 /** The identity of a running node. Its certificate can be replaced while its ports stay open. */
 import { Listeners } from '../../base/listeners.ts';
 import type { ShutOutNode } from '../../model/security/auth.ts';
-import type { PresentedCertificate } from './node-certificates.ts';
 import { type AnnouncingMember, PeerRegistry, type RemovalsState } from './peer-registry.ts';
-import type { CertificateOwner, PlainConnections, TlsIdentity, TlsMaterial } from './tls-identity.ts';
+import type {
+  CertificateOwner,
+  PlainConnections,
+  PresentedCertificate,
+  TlsIdentity,
+  TlsMaterial,
+} from './tls-identity.ts';
 
 export class CurrentIdentity implements TlsIdentity {
   readonly #listeners: Listeners = new Listeners();

@@ -1,6 +1,6 @@
 /** Names the trusted CAs, so that the connections that depend on one can be found without any cryptography. */
 import { X509Certificate } from 'node:crypto';
-import type { PresentedCertificate } from './node-certificates.ts';
+import type { PresentedCertificate } from './tls-identity.ts';
 import { parseCas } from './trust-anchors.ts';
 
 export class Issuers {

@@ -1,14 +1,8 @@
 /** Reads the properties of a certificate that `peer-registry.ts` bases its decisions on. */
 import { hash, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
-import type { PeerCertificate } from 'node:tls';
-import type { PeerRules } from './tls-identity.ts';
+import type { PeerRules, PresentedCertificate } from './tls-identity.ts';
 import { SERVER_AUTH } from './trust-anchors.ts';
-
-export type PresentedCertificate = Pick<
-  PeerCertificate,
-  'subject' | 'subjectaltname' | 'ext_key_usage' | 'raw' | 'fingerprint256'
->;
 
 /** The length of a digest in base64. It is short because all of a node's tags share 512 bytes. */
 const DIGEST_LENGTH = 14;

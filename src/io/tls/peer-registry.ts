@@ -28,11 +28,10 @@ import {
   listsNames,
   meetsPeerRules,
   nameDigest,
-  type PresentedCertificate,
   parseCertificate,
 } from './node-certificates.ts';
 import { identityIn, NO_DOMAIN } from './secure-names.ts';
-import type { CertificateOwner, TlsMaterial } from './tls-identity.ts';
+import type { CertificateOwner, PresentedCertificate, TlsMaterial } from './tls-identity.ts';
 
 export type AnnouncingMember = Pick<MemberView, 'name' | 'status' | 'tags' | 'raft' | 'memberId' | 'isRemoved'>;
 

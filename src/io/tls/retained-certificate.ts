@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { type PeerCertificate, TLSSocket } from 'node:tls';
-import type { PresentedCertificate } from './node-certificates.ts';
+import type { PresentedCertificate } from './tls-identity.ts';
 
 export class RetainedCertificate implements PresentedCertificate {
   readonly subject: PeerCertificate['subject'];

@@ -10,10 +10,9 @@ import { JobQueues } from '../pacing/job-queues.ts';
 import { PacedScan } from '../pacing/paced-scan.ts';
 import { noteInput } from '../pacing/time-budget.ts';
 import { Issuers } from './issuers.ts';
-import type { PresentedCertificate } from './node-certificates.ts';
 import { verifiedCertificateOf } from './retained-certificate.ts';
 import { peerOf } from './secure-names.ts';
-import type { CertificateOwner, TlsIdentity, TlsMaterial } from './tls-identity.ts';
+import type { CertificateOwner, PresentedCertificate, TlsIdentity, TlsMaterial } from './tls-identity.ts';
 import { trustAnchors } from './trust-anchors.ts';
 
 /**

@@ -7,9 +7,9 @@ import type { Peer } from '../../model/security/access.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { type Identity, mayBeOneCluster, type NodeProof, parseIdentityUri } from '../../model/security/identity.ts';
 import { removedText } from '../../model/cluster/removal.ts';
-import { isForServers, type PresentedCertificate } from './node-certificates.ts';
+import { isForServers } from './node-certificates.ts';
 import { verifiedCertificateOf } from './retained-certificate.ts';
-import type { TlsIdentity } from './tls-identity.ts';
+import type { PresentedCertificate, TlsIdentity } from './tls-identity.ts';
 
 /**
  * Matches one name in Node.js's list, such as `DNS:n1.example, URI:spiffe://…`. Node.js formats a name that contains a

@@ -1,8 +1,8 @@
 /**
  * The certificate that a node presents over TLS, and the CAs that it trusts. All of its ports use the same material.
  */
+import type { PeerCertificate } from 'node:tls';
 import type { Peer } from '../../model/security/access.ts';
-import type { PresentedCertificate } from './node-certificates.ts';
 
 export interface TlsMaterial {
   /**
@@ -57,3 +57,8 @@ export interface TlsIdentity {
   /** Calls `listener` when `version` changes. Returns a function that removes the listener. */
   onChange(listener: () => void): () => void;
 }
+
+export type PresentedCertificate = Pick<
+  PeerCertificate,
+  'subject' | 'subjectaltname' | 'ext_key_usage' | 'raw' | 'fingerprint256'
+>;

@@ -1,15 +1,6 @@
 /** The long lists in the key-value store's results, which are read and encoded a few items at a time. */
-import type { KeyValue, KvEvent, KvResult, LeaseId } from './kv.ts';
+import type { ItemList, KeyValue, KvEvent, KvResult, LeaseId, PinnedLists } from './kv.ts';
 import type { StoreResult } from './store-request.ts';
-
-export interface ItemList<Item> {
-  readonly length: number;
-  /**
-   * Returns at least one item and at most `countMax`, starting at position `from`. It stops after the item that reaches
-   * `bytesMax`. The items' bytes are valid only until the node's next turn. Throws {@link ListExpiredError}.
-   */
-  read(from: number, countMax: number, bytesMax: number): readonly Item[];
-}
 
 /** A list that owns its items. */
 export interface SizedList<Item> extends ItemList<Item> {
@@ -47,16 +38,6 @@ export function listBehind(holder: LeaseResult): SizedList<Uint8Array> | undefin
 export function listBehind(holder: LeasesResult): SizedList<LeaseId> | undefined;
 export function listBehind(holder: object): SizedList<unknown> | undefined {
   return (holder as { readonly [LIST]?: SizedList<unknown> })[LIST];
-}
-
-/**
- * The key-value pairs of a large read, which remain in the store until the caller has sent them. The `kvs` of the
- * corresponding range results are empty.
- */
-export interface PinnedLists {
-  listOf(result: KvResult): ItemList<KeyValue> | undefined;
-  /** Lets the store free the pairs. The caller must call it when it no longer needs them. */
-  release(): void;
 }
 
 /** The caller of a read. */

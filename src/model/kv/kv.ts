@@ -1,7 +1,6 @@
 /**
  * The types of the key-value store, used by callers and by the state machine. The store has the same semantics as etcd.
  */
-import type { PinnedLists } from './item-list.ts';
 import type { Alarm } from './alarm.ts';
 
 /**
@@ -286,4 +285,23 @@ export interface KvStats {
 /** Returns the reason for rejecting a write at the store's size limit, as opposed to a lower quota or a full disk. */
 export function sizeLimitReason(bytesMax: number): string {
   return `the store may hold ${bytesMax} bytes`;
+}
+
+export interface ItemList<Item> {
+  readonly length: number;
+  /**
+   * Returns at least one item and at most `countMax`, starting at position `from`. It stops after the item that reaches
+   * `bytesMax`. The items' bytes are valid only until the node's next turn. Throws {@link ListExpiredError}.
+   */
+  read(from: number, countMax: number, bytesMax: number): readonly Item[];
+}
+
+/**
+ * The key-value pairs of a large read, which remain in the store until the caller has sent them. The `kvs` of the
+ * corresponding range results are empty.
+ */
+export interface PinnedLists {
+  listOf(result: KvResult): ItemList<KeyValue> | undefined;
+  /** Lets the store free the pairs. The caller must call it when it no longer needs them. */
+  release(): void;
 }

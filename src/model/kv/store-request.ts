@@ -1,7 +1,6 @@
 /** The requests to the key-value store, and the responses. `kv.ts` defines the operations and results. */
 import type { AlarmChange } from './alarm.ts';
 import type { AuthChange, AuthView } from '../security/auth.ts';
-import type { PinnedLists } from './item-list.ts';
 import type {
   KeyRange,
   KvConsistency,
@@ -12,6 +11,7 @@ import type {
   KvResult,
   KvStateRefusal,
   LeaseId,
+  PinnedLists,
   Revision,
   StoreOperation,
 } from './kv.ts';

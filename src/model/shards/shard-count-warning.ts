@@ -3,8 +3,8 @@
  * bytes, which affects even counts most, but also odd ones such as 257 and 65,535. No simple rule covers them all, so
  * a count is tried with sample keys.
  */
-import { crc64Shard } from './shard-functions.ts';
-import { DEFAULT_SHARD_COUNT, SHARD_COUNT_MAX } from './shard-map.ts';
+import { crc64Shard, SHARD_COUNT_MAX } from './shard-functions.ts';
+import { DEFAULT_SHARD_COUNT } from './shard-map.ts';
 
 /** The samples are small, because a leader tries them within one turn. */
 const SAMPLE_SIZE = 1_000;

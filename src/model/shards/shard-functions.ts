@@ -7,7 +7,6 @@ import { FunkError } from '../../base/errors.ts';
 import { crc64IsoOfBytes, crc64IsoOfText } from '../../base/crc64.ts';
 import { murmur32OfBytes, murmur32OfText, murmur32OfWords } from '../../base/murmur3.ts';
 import type { ShardId } from '../ids.ts';
-import { SHARD_COUNT_MAX } from './shard-map.ts';
 
 const TWO_32 = 0x1_0000_0000;
 const UINT64_MAX = 0xffff_ffff_ffff_ffffn;
@@ -81,3 +80,6 @@ function checkInteger(key: number | bigint): void {
   if (key < 0 || (typeof key === 'number' ? !Number.isSafeInteger(key) : key > UINT64_MAX))
     throw new ShardKeyError(`${describeValue(key)} is not an integer from 0 to 2^53 - 1 (bigint: 2^64 - 1)`);
 }
+
+/** The maximum number of shards. Shard numbers must fit in 16 bits. */
+export const SHARD_COUNT_MAX = 65_535;

@@ -3,7 +3,6 @@ import { assert } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
 import type { ShardId } from '../ids.ts';
 import { crc64Shard, murmur3Shard, type ShardKey, ShardKeyError } from './shard-functions.ts';
-import type { ShardHash, ShardMap } from './shard-map.ts';
 
 export type { ShardKey };
 
@@ -34,7 +33,7 @@ export interface KeyLayout {
 }
 
 /** Returns the hash of a map that has left the core, which adds it to every map (cluster-hash.ts). */
-export function hashOf({ shardHash }: Pick<ShardMap, 'shardHash'>): ShardHash {
+export function hashOf({ shardHash }: { readonly shardHash?: ShardHash | undefined }): ShardHash {
   assert(shardHash !== undefined, 'a published shard map must have its hash');
   return shardHash;
 }
@@ -60,3 +59,6 @@ export function checkShardKey(key: ShardKey, shardCount = 1): void {
 export function parseIntegerKey(text: string): bigint | undefined {
   return /^\d{1,20}$/.test(text) && BigInt(text) < 2n ** 64n ? BigInt(text) : undefined;
 }
+
+/** The hash that maps a cluster's keys to shards. `murmur3` is the default, and `crc64` matches clusterfunk. */
+export type ShardHash = 'crc64' | 'murmur3';

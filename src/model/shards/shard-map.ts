@@ -1,13 +1,9 @@
 /** The shard map, which assigns an owner to each shard. Once published, it is immutable, including its typed arrays. */
 import type { Boot, LogIndex, NodeId, ShardId } from '../ids.ts';
 import type { TaskTable } from '../workloads/task-table.ts';
+import type { ShardHash } from './shard-hash.ts';
 
-/** The maximum number of shards. Shard numbers must fit in 16 bits. */
-export const SHARD_COUNT_MAX = 65_535;
 export const DEFAULT_SHARD_COUNT = 10_000;
-
-/** The hash that maps a cluster's keys to shards. `murmur3` is the default, and `crc64` matches clusterfunk. */
-export type ShardHash = 'crc64' | 'murmur3';
 
 /** Identifies a process by its node ID and boot ID. A restarted process counts as a different owner. */
 export interface OwnerPair {

@@ -1,8 +1,9 @@
 /** The node's public API for applications. A `NodeRunner` runs the node, in this thread or in another one. */
 import type { Stream } from '../../api/stream.ts';
+import { optionFields } from '../../io/option-fields.ts';
 import { NodeEvents } from '../../servers/events/node-events.ts';
-import { checkCall, fields, isObject } from '../../base/arguments.ts';
-import { checkArguments } from '../../api/checked-methods.ts';
+import { callback, checkCall, fields, finiteMilliseconds, isObject, optional, signal } from '../../base/arguments.ts';
+import { checkArguments, type MethodChecks } from '../../api/checked-methods.ts';
 import type { ClusterReader } from '../../client/cluster-reader.ts';
 import { type NodeStreams, nodeStreams } from '../../servers/events/node-streams.ts';
 import { endpointTag, type ListedEndpoint, listEndpoints, liveEndpoints } from '../../model/node/cluster-source.ts';
@@ -29,9 +30,9 @@ import { OwnParts } from './own-parts.ts';
 import { OwnServices } from './own-services.ts';
 import { failProcess, NodeFailedError } from './node-failure.ts';
 import { NodeGossip } from './node-gossip.ts';
-import { HOOKS, NODE_ARGUMENTS } from './node-arguments.ts';
+import { HOOKS, PUBLISHED_ENDPOINT, TAG_CHANGE } from './node-arguments.ts';
 import { type ReadyOptions, whenReady } from './node-ready.ts';
-import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from '../node-runner.ts';
+import { type NodeRunner, type NodeRunnerHooks, NotRunningError, type SimulatedRunner } from '../node-runner.ts';
 import { type ClusterTls, type ClientMaterial, clusterTls, nodeCredentials } from '../../io/tls/secure-options.ts';
 import { type AnyLogger, LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
@@ -44,7 +45,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import { type NodeHost, provideHost } from '../../api/node-host.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
-import { checkShard, shardLoad } from '../../api/shared-checks.ts';
+import { checkShard, endpointName, shardLoad } from '../../api/shared-checks.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 import { adaptLogger, CLUSTER_COMPONENT } from '../log/application-logger.ts';
 import { ClusterLog } from '../log/cluster-log.ts';
@@ -91,6 +92,24 @@ export interface FunkNodeHooks<Log extends AnyLogger = Logger> extends ShardHook
   readonly onFailure?: (error: NodeFailedError) => unknown;
 }
 
+/** The argument checks for each `FunkNode` method. */
+const NODE_ARGUMENTS: MethodChecks<FunkNode> = {
+  rejecting: {
+    ready: { options: optional(optionFields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) })) },
+    setEndpoint: { name: endpointName, endpoint: optional(PUBLISHED_ENDPOINT) },
+    setTags: { tags: TAG_CHANGE },
+  },
+  throwing: {
+    endpoints: { name: endpointName },
+    endpointList: { name: endpointName },
+    owns: 'inside',
+    ownerOf: 'inside',
+    shardOf: 'inside',
+    reportLoad: 'inside',
+    subscribe: { listener: callback },
+  },
+};
+
 /**
  * A cluster node, which provides gossip, discovery, consensus, shard ownership and management in one process.
  *
@@ -118,7 +137,7 @@ export class FunkNode implements AsyncDisposable {
   readonly #startListeners: (() => void)[] = [];
   readonly #events: NodeEvents = new NodeEvents(() => this.#runner?.handle);
   readonly #parts: OwnParts = new OwnParts();
-  readonly #host: NodeHost = {
+  readonly #host: NodeHost<SimulatedRunner> = {
     parts: this.#parts.all,
     taskSets: new Map(),
     taskRuns: 0,

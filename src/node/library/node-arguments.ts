@@ -1,28 +1,24 @@
 /** Argument validation for `FunkNode`. */
 import {
   type ArgumentChecks,
-  type Check,
+  booleanValue,
   callback,
+  type Check,
   either,
-  finiteMilliseconds,
   isObject,
   kind,
   optional,
   recordOf,
-  signal,
   text,
-  booleanValue,
   wholeNumber,
 } from '../../base/arguments.ts';
-import type { MethodChecks } from '../../api/checked-methods.ts';
-import { checkTagChange, endpointName } from '../../api/shared-checks.ts';
+import { checkTagChange } from '../../api/shared-checks.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { LOGGER } from '../log/application-logger.ts';
-import type { FunkNode } from './funk-node.ts';
 
 /** Accepts an endpoint that other nodes can parse and dial. */
-const published: Check = either('{ port } or { host, port }', [
+export const PUBLISHED_ENDPOINT: Check = either('{ port } or { host, port }', [
   isObject,
   optionFields(
     {
@@ -39,7 +35,7 @@ const published: Check = either('{ port } or { host, port }', [
   ),
 ]);
 
-const tagChange: Check = (value, name) => {
+export const TAG_CHANGE: Check = (value, name) => {
   if (isObject(value)) checkTagChange(Object.keys(value), (key) => value[key]);
   recordOf(optional(text))(value, name);
 };
@@ -60,21 +56,3 @@ export const HOOKS: Check = optionFields({
   onFailure: optional(callback),
 });
 export const OWN_SHARDS_HOOKS: Check = optionFields(shardHooks);
-
-/** The argument checks for each `FunkNode` method. */
-export const NODE_ARGUMENTS: MethodChecks<FunkNode> = {
-  rejecting: {
-    ready: { options: optional(optionFields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) })) },
-    setEndpoint: { name: endpointName, endpoint: optional(published) },
-    setTags: { tags: tagChange },
-  },
-  throwing: {
-    endpoints: { name: endpointName },
-    endpointList: { name: endpointName },
-    owns: 'inside',
-    ownerOf: 'inside',
-    shardOf: 'inside',
-    reportLoad: 'inside',
-    subscribe: { listener: callback },
-  },
-};

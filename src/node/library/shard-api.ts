@@ -1,8 +1,14 @@
 /** Lets applications read the active shard map. */
 import { checkedShardOf, checkShard } from '../../api/shared-checks.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
-import { checkShardKey, type ShardKey, type ShardNumbering, shardIn } from '../../model/shards/shard-hash.ts';
-import { type Ownership, type ShardHash, type ShardMap, slotOf, standbysOf } from '../../model/shards/shard-map.ts';
+import {
+  checkShardKey,
+  type ShardHash,
+  shardIn,
+  type ShardKey,
+  type ShardNumbering,
+} from '../../model/shards/shard-hash.ts';
+import { type Ownership, type ShardMap, slotOf, standbysOf } from '../../model/shards/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Ownerships } from '../ownership/ownerships.ts';
 import { NO_MAP_YET, yieldedText } from '../../model/text/no-map-text.ts';

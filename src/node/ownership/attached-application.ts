@@ -28,7 +28,7 @@ import {
   slotCount,
 } from '../../model/shards/shard-map.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
-import type { ApplicationListener, ApplicationStream } from '../../servers/management/handlers/own.ts';
+import type { ApplicationListener, ApplicationStream } from '../../servers/management/application-stream.ts';
 import { GroupedShards, HeldShards, NOT_HELD, RELEASED, RELEASING, SERVING } from './held-shards.ts';
 import type { LocalNodeHandle } from '../local-node-handle.ts';
 import type { NodeLoop } from '../node-loop.ts';

@@ -5,13 +5,8 @@
 import { backoffMs } from '../../base/backoff.ts';
 import { type LogIndex, NO_INDEX, type ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
-import {
-  holdTimeMs,
-  SHARD_COUNT_MAX,
-  type ShardLayout,
-  type ShardMap,
-  type ShardState,
-} from '../../model/shards/shard-map.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-functions.ts';
+import { holdTimeMs, type ShardLayout, type ShardMap, type ShardState } from '../../model/shards/shard-map.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import type { Timer, Timers } from '../../model/ports/timers.ts';
 import type { Logger } from '../../model/ports/logger.ts';

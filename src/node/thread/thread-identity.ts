@@ -1,7 +1,12 @@
 /** The node's TLS identity, as seen from the application's thread. The node's thread makes every decision. */
 import { Listeners } from '../../base/listeners.ts';
-import type { PresentedCertificate } from '../../io/tls/node-certificates.ts';
-import type { CertificateOwner, PlainConnections, TlsIdentity, TlsMaterial } from '../../io/tls/tls-identity.ts';
+import type {
+  CertificateOwner,
+  PlainConnections,
+  PresentedCertificate,
+  TlsIdentity,
+  TlsMaterial,
+} from '../../io/tls/tls-identity.ts';
 import { type IdentityState, type SyncRequest, type SyncResponse, WORD_IDENTITY } from './thread-messages.ts';
 
 export class ThreadIdentity implements TlsIdentity {

@@ -1,11 +1,11 @@
 /** A barrier that lets a given number of processes proceed together. */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { TimedOutError } from '../../client/client-errors.ts';
-import type { Context } from '../context.ts';
+import type { Context, WaitOptions } from '../context.ts';
 import { LostError } from '../errors.ts';
 import { joinWaitQueue } from './wait-queue.ts';
 import { putting, reading } from '../store/store.ts';
-import { Waiting, type WaitOptions } from '../waiting.ts';
+import { Waiting } from '../waiting.ts';
 
 /**
  * Resolves when `count` processes have arrived, after which the barrier stays open. A process that loses its lease

@@ -1,12 +1,11 @@
 /** Elects one leader at a time, and lets other processes observe it. */
 import type { KvBytes } from '../../api/kv/kv-arguments.ts';
 import type { Revision } from '../../model/kv/kv.ts';
-import type { Context } from '../context.ts';
+import type { Context, WaitOptions } from '../context.ts';
 import type { FollowOptions } from '../follow.ts';
 import type { Hold } from '../hold.ts';
 import { takeTurn } from './wait-queue.ts';
 import { Mirror } from '../mirror.ts';
-import type { WaitOptions } from '../waiting.ts';
 
 export interface LeadOptions extends WaitOptions {
   /** The value that other processes see for the leader, such as its address. Default: the host name and process ID. */

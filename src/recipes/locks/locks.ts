@@ -1,8 +1,7 @@
 /** Locks, semaphores and read-write locks. Each of them waits for its turn in a wait queue. */
-import type { Context } from '../context.ts';
+import type { Context, WaitOptions } from '../context.ts';
 import type { Hold } from '../hold.ts';
 import { takeTurn } from './wait-queue.ts';
-import type { WaitOptions } from '../waiting.ts';
 
 /** An exclusive lock, which has one holder at a time. It also excludes the readers and writers of the same name. */
 export function lock(context: Context, name: string, options?: WaitOptions): Promise<Hold> {

@@ -2,14 +2,14 @@
 import { type Check, optional, wholeNumber } from '../../base/arguments.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import type { KeyValue, Revision } from '../../model/kv/kv.ts';
-import type { Context } from '../context.ts';
+import type { Context, WaitOptions } from '../context.ts';
 import { ResultNotStoredError, StoreRefusedError } from '../errors.ts';
 import { type Hold, toLostError, type Term } from '../hold.ts';
 import { formatProblem, formatResult, parseOnceRecord } from './once-record.ts';
 import { sharedTimer } from './shared-timers.ts';
 import { takeTurn } from './wait-queue.ts';
 import { created, deleting, isLeaseNotFound, putting, reading } from '../store/store.ts';
-import { WAIT_CHECKS, Waiting, type WaitOptions } from '../waiting.ts';
+import { WAIT_CHECKS, Waiting } from '../waiting.ts';
 
 const EXPIRY_MS_MIN = 1_000;
 const EXPIRY_MS_MAX = 3_650 * 86_400_000;

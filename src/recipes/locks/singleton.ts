@@ -1,11 +1,11 @@
 /** Runs a service in one of the participating processes at a time. */
 import { onAbort } from '../../api/abortable.ts';
 import type { Context } from '../context.ts';
-import { LostError } from '../errors.ts';
+import { isOutage, LostError } from '../errors.ts';
 import { type ErrorListener, errorReporter } from '../failure-reports.ts';
 import type { Hold, Term } from '../hold.ts';
 import { takeTurn } from './wait-queue.ts';
-import { isOutage, pause } from '../store/outage-retry.ts';
+import { pause } from '../store/outage-retry.ts';
 import { delayAfterFailuresMs } from '../retry-policy.ts';
 import { stallReporter } from '../stall-reports.ts';
 import { StopSignal } from '../stop-signal.ts';

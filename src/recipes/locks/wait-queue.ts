@@ -6,13 +6,13 @@ import { TimedOutError } from '../../client/client-errors.ts';
 import { toKvBytes, type KvBytes } from '../../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../../api/kv/kv-entries.ts';
 import type { KeyValue, Revision } from '../../model/kv/kv.ts';
-import type { Context } from '../context.ts';
+import type { Context, WaitOptions } from '../context.ts';
 import { LostError } from '../errors.ts';
 import { Hold, toLostError } from '../hold.ts';
 import { LocalWaiters } from './local-waiters.ts';
 import { SharedByName } from '../shared-by-name.ts';
 import { type Caller, counting, decodeText, firstIn, getting, putting, reading } from '../store/store.ts';
-import { Waiting, type WaitOptions } from '../waiting.ts';
+import { Waiting } from '../waiting.ts';
 
 const LOCAL_WAITERS: SharedByName<LocalWaiters> = new SharedByName((...parts) => new LocalWaiters(...parts));
 

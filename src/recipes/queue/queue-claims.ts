@@ -4,10 +4,9 @@ import { OutcomeUnknownError } from '../../api/handle-errors.ts';
 import type { KeyValue, KvResult, Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { retryDuringOutage } from '../store/outage-retry.ts';
-import type { Claim } from './queue-delivery.ts';
 import type { Seat } from './queue-isolation.ts';
 import { isLatestClaim, type QueueKeys } from './queue-keys.ts';
-import { claimedLog, finalErrorOf, formatLog, NO_LOG, parseLog, type StoredLog } from './queue-log.ts';
+import { type AttemptLog, claimedLog, finalErrorOf, formatLog, NO_LOG, parseLog, type StoredLog } from './queue-log.ts';
 import type { ListedItem } from './queue-view.ts';
 import type { Session } from '../session.ts';
 import { created, deleting, encodeText, firstIn, getting, putting, unchanged } from '../store/store.ts';
@@ -141,4 +140,19 @@ async function undoDoubtfulClaim(context: Context, keys: QueueKeys, claim: Plann
 async function readEach({ store }: Context, keys: readonly string[]): Promise<(KeyValue | undefined)[]> {
   const success = keys.map((key) => getting(key));
   return (await store.txn({ kind: 'txn', compares: [], success, failure: [] })).results.map(firstIn);
+}
+
+export interface Claim {
+  readonly id: string;
+  readonly value: Uint8Array;
+  readonly attempt: number;
+  /** The last error, if the item had already exhausted its attempts. */
+  readonly finalError: string | undefined;
+  readonly session: Session;
+  /** The revision that created the item's key in `taken/`. */
+  readonly token: Revision;
+  /** The attempt log as of this claim, and the one that it has replaced. */
+  readonly log: AttemptLog;
+  readonly previous: StoredLog;
+  readonly seat: Seat;
 }

@@ -3,17 +3,13 @@ import { utf8 } from '../../base/bytes.ts';
 import type { Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
 import { asideName, BACK_OFF } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
-import { LostError, WorkFailedError } from '../errors.ts';
+import { isOutage, LostError, WorkFailedError } from '../errors.ts';
 import type { ErrorListener } from '../failure-reports.ts';
-import { isOutage } from '../store/outage-retry.ts';
-import { undoClaim } from './queue-claims.ts';
-import type { Seat } from './queue-isolation.ts';
-import type { FailOptions } from './queue-item.ts';
+import { type Claim, undoClaim } from './queue-claims.ts';
 import { deletingItem, isLatestClaim, isUnusedId, type QueueKeys } from './queue-keys.ts';
-import { type AttemptLog, failedLog, formatLog, releasedLog, sizeHint, type StoredLog } from './queue-log.ts';
+import { type AttemptLog, failedLog, formatLog, releasedLog, sizeHint } from './queue-log.ts';
 import { commitDeletion } from './queue-removal.ts';
 import { delayAfterFailuresMs, itemDelayMs, type RetryOptions } from '../retry-policy.ts';
-import type { Session } from '../session.ts';
 import { StopSignal } from '../stop-signal.ts';
 import { created, deleting, isLeaseNotFound, putting, unchanged } from '../store/store.ts';
 import { errorMessage, STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
@@ -47,21 +43,6 @@ export interface QueueSettings extends RetryOptions {
   readonly report: (error: unknown, item?: ItemAttempt) => void;
   /** Receives the errors that keep a consumer from using the store. */
   readonly reportStall: ErrorListener;
-}
-
-export interface Claim {
-  readonly id: string;
-  readonly value: Uint8Array;
-  readonly attempt: number;
-  /** The last error, if the item had already exhausted its attempts. */
-  readonly finalError: string | undefined;
-  readonly session: Session;
-  /** The revision that created the item's key in `taken/`. */
-  readonly token: Revision;
-  /** The attempt log as of this claim, and the one that it has replaced. */
-  readonly log: AttemptLog;
-  readonly previous: StoredLog;
-  readonly seat: Seat;
 }
 
 export class Delivery {
@@ -363,4 +344,14 @@ export class Delivery {
     this.#onEnd?.(returnedAt);
     this.#onEnd = undefined;
   }
+}
+
+export interface FailOptions {
+  /** With false, the item is moved to the list of failed items, even if it has attempts left. Default: true. */
+  readonly retry?: boolean;
+  /**
+   * The delay before the next attempt, in milliseconds, of at most 24 hours. A negative delay counts as 0. Default: the
+   * queue's back-off.
+   */
+  readonly retryDelayMs?: number;
 }

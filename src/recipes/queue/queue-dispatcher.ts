@@ -15,10 +15,10 @@ import { TimedOutError } from '../../client/client-errors.ts';
 import type { Revision, StoreOperation } from '../../model/kv/kv.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { LARGE_ITEM_BYTES } from '../../model/workloads/recipe-keys.ts';
-import type { Context } from '../context.ts';
+import type { Context, WaitOptions } from '../context.ts';
 import { LostError, StoreRefusedError, WorkFailedError } from '../errors.ts';
-import { type ClaimedItem, claimItems, readLogs } from './queue-claims.ts';
-import { type Claim, Delivery, type QueueSettings } from './queue-delivery.ts';
+import { type Claim, type ClaimedItem, claimItems, readLogs } from './queue-claims.ts';
+import { Delivery, type QueueSettings } from './queue-delivery.ts';
 import { type Isolation, isolationOf, suspicionOf } from './queue-isolation.ts';
 import { type QueueKeys, queueKeys } from './queue-keys.ts';
 import { NO_LOG } from './queue-log.ts';
@@ -28,7 +28,7 @@ import { promoteDueItems, sweepAttemptLogs } from './queue-upkeep.ts';
 import { forgetLog, type ListedItem, QueueView } from './queue-view.ts';
 import type { Session } from '../session.ts';
 import { deleting, isMissingRevision, putting, reading } from '../store/store.ts';
-import { Waiting, type WaitOptions } from '../waiting.ts';
+import { Waiting } from '../waiting.ts';
 
 /** A claim takes three of a transaction's operations. */
 const CLAIMS_MAX = 32;

@@ -4,19 +4,9 @@ import { checkArguments } from '../../api/checked-methods.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import type { Revision } from '../../model/kv/kv.ts';
 import type { Term } from '../hold.ts';
-import type { Delivery } from './queue-delivery.ts';
+import type { Delivery, FailOptions } from './queue-delivery.ts';
 import { RETRY_DELAY_MS_MAX } from '../retry-policy.ts';
 import { decodeText } from '../store/store.ts';
-
-export interface FailOptions {
-  /** With false, the item is moved to the list of failed items, even if it has attempts left. Default: true. */
-  readonly retry?: boolean;
-  /**
-   * The delay before the next attempt, in milliseconds, of at most 24 hours. A negative delay counts as 0. Default: the
-   * queue's back-off.
-   */
-  readonly retryDelayMs?: number;
-}
 
 /** An item that this process has taken from a queue. */
 export class QueueItem implements Term, AsyncDisposable {

@@ -2,8 +2,8 @@
 import { onAbort } from '../../api/abortable.ts';
 import { TimedOutError } from '../../client/client-errors.ts';
 import type { Context } from '../context.ts';
-import { WorkFailedError } from '../errors.ts';
-import { isNodeStarting, isOutage, pause } from '../store/outage-retry.ts';
+import { isOutage, WorkFailedError } from '../errors.ts';
+import { isNodeStarting, pause } from '../store/outage-retry.ts';
 import type { Delivery, QueueSettings } from './queue-delivery.ts';
 import type { QueueDispatcher } from './queue-dispatcher.ts';
 import { QueueItem } from './queue-item.ts';

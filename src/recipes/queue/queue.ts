@@ -24,7 +24,7 @@ import { optionFields } from '../../io/option-fields.ts';
 import type { StoreOperation, StoreQuery } from '../../model/kv/kv.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import type { QueueCounts } from '../../model/workloads/recipe-keys.ts';
-import type { Context } from '../context.ts';
+import type { Context, WaitOptions } from '../context.ts';
 import { checkBacklog } from '../ordered-writes.ts';
 import { errorReporter } from '../failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from '../follow.ts';
@@ -42,7 +42,7 @@ import type { RetryOptions } from '../retry-policy.ts';
 import { SharedByName } from '../shared-by-name.ts';
 import { stallReporter } from '../stall-reports.ts';
 import { decodeText, reading } from '../store/store.ts';
-import { WAIT_OPTIONS, type WaitOptions } from '../waiting.ts';
+import { WAIT_OPTIONS } from '../waiting.ts';
 import { errorMessage, STORED_ERROR_CHARS_MAX } from '../../model/text/error-text.ts';
 
 const ATTEMPTS = 10;

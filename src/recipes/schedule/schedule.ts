@@ -3,16 +3,16 @@ import { InvalidArgumentError } from '../../base/arguments.ts';
 import { abortable, onAbort } from '../../api/abortable.ts';
 import type { Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
-import type { CronTimes } from './cron.ts';
 import { Deployment, MISSED_MAX } from './deployment.ts';
-import { WorkFailedError } from '../errors.ts';
+import { isOutage, WorkFailedError } from '../errors.ts';
 import { type ErrorListener, errorReporter } from '../failure-reports.ts';
 import type { Hold, Term } from '../hold.ts';
-import { isNodeStarting, isOutage, pause } from '../store/outage-retry.ts';
+import { isNodeStarting, pause } from '../store/outage-retry.ts';
 import { delayAfterFailuresMs, type RetryOptions } from '../retry-policy.ts';
 import { formatTime, RunArbiter } from './run-arbiter.ts';
 import { type RunRecord, spanBefore } from './run-record.ts';
 import { ScheduleChanges } from './schedule-changes.ts';
+import type { ScheduleDefinition, ScheduledJob } from './schedule-definition.ts';
 import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type ScheduleState } from './schedule-keys.ts';
 import { stallReporter } from '../stall-reports.ts';
 import { StopSignal } from '../stop-signal.ts';
@@ -34,22 +34,6 @@ const DEPLOY_EVERY_MS = 10_000;
 const EARLIER_TERMS_MAX = 100;
 const CATCH_UP_ATTEMPTS = 5;
 
-export interface Run extends Term {
-  /** The scheduled time. The run may start later. */
-  readonly at: Date;
-  /**
-   * The scheduled times since the last completed run that were skipped, failed or were aborted. At most the first 1,000
-   * are listed.
-   */
-  readonly missed: readonly Date[];
-  /** Whether more times were missed than `missed` lists. */
-  readonly hasMoreMissed: boolean;
-  /** The attempt number, which is 1 for the first attempt at this scheduled time. */
-  readonly attempt: number;
-}
-
-export type ScheduledJob = (run: Run) => Promise<void> | void;
-
 /**
  * Options for a schedule. `maxAttempts` defaults to 5 with `catchUp: true`, and to 1 otherwise. Retries stop when the
  * next scheduled time arrives.
@@ -68,12 +52,6 @@ export interface ScheduleOptions extends RetryOptions {
    * unreachable or rejects requests, at most once a minute. Default: errors are emitted as process warnings.
    */
   readonly onError?: (error: unknown) => void;
-}
-
-export interface ScheduleDefinition {
-  readonly name: string;
-  readonly times: string | CronTimes;
-  readonly job: ScheduledJob;
 }
 
 /** Nothing is due before `until`, unless the keys change after `revision`. Infinity means that no run is left. */

@@ -28,7 +28,7 @@ import { withEarlierError } from '../../model/text/error-text.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { EtcdLeader } from '../../io/etcd-client/etcd-leader.ts';
 import { type Attempt, EtcdProgress, type TimedCall } from './etcd-progress.ts';
-import type { ResolvedSource } from './source.ts';
+import type { StoreAddress } from './store-address.ts';
 import { encodeText, type Silence } from './store.ts';
 import { NO_LOG, openStoreTls, type StoreTls } from './store-tls.ts';
 
@@ -91,13 +91,13 @@ interface OpenConnection {
   readonly tls: StoreTls;
   /** The credentials that `members` use to connect. */
   credentials: grpc.ChannelCredentials;
-  readonly address: ResolvedSource;
+  readonly address: StoreAddress;
 }
 
 export class EtcdCalls {
   /** Called when small writes start or stop going to a leader. */
   onLeaderChanged?: () => void;
-  readonly #find: () => ResolvedSource;
+  readonly #find: () => StoreAddress;
   readonly #onMoved: () => void;
   readonly #onReplaced: () => void;
   readonly #progress: EtcdProgress = new EtcdProgress();
@@ -127,7 +127,7 @@ export class EtcdCalls {
    * `onMoved` is called when the client switches to a different endpoint, and `onReplaced` when it follows its
    * endpoints to another cluster.
    */
-  constructor(find: () => ResolvedSource, onMoved: () => void, onReplaced: () => void) {
+  constructor(find: () => StoreAddress, onMoved: () => void, onReplaced: () => void) {
     this.#onReplaced = onReplaced;
     this.#find = find;
     this.#onMoved = onMoved;
@@ -245,7 +245,7 @@ export class EtcdCalls {
     }
   }
 
-  #adviseTls(address: ResolvedSource, reason: string): Promise<string> | string {
+  #adviseTls(address: StoreAddress, reason: string): Promise<string> | string {
     if (/ECONNREFUSED|ENOTFOUND|the attempt timed out/.test(reason)) return '';
     if (isFromSecret(address.credentials)) return adviseSecret(reason);
     const at = performance.now();
@@ -283,7 +283,7 @@ export class EtcdCalls {
     return { members, tls, credentials, address };
   }
 
-  #membersOf({ endpoints, user, password }: ResolvedSource, credentials: grpc.ChannelCredentials): EtcdMembers {
+  #membersOf({ endpoints, user, password }: StoreAddress, credentials: grpc.ChannelCredentials): EtcdMembers {
     const onMoved = (): void => {
       this.#progress.onMoved(members.current);
       this.#onMoved();
@@ -306,7 +306,7 @@ export class EtcdCalls {
    * Exchanges the user name and password for a token, which the store may later invalidate. Resolves with the failure,
    * if there is one.
    */
-  #logIn({ user, password = '' }: ResolvedSource, call: TimedCall): Promise<EtcdFailure | undefined> | undefined {
+  #logIn({ user, password = '' }: StoreAddress, call: TimedCall): Promise<EtcdFailure | undefined> | undefined {
     if (user === undefined || (this.#token !== undefined && !this.#isTokenExpired)) return undefined;
     // Concurrent calls share one login, because checking a password is deliberately slow.
     const login = { ...call, path: RPC.authenticate, request: { name: user, password }, bytes: 0, doubtful: 0 };
@@ -405,7 +405,7 @@ export class EtcdCalls {
  * Returns advice if the endpoint requires TLS. Such a port simply closes a plaintext connection, which gives no hint of
  * the cause.
  */
-async function adviseTls({ endpoints }: ResolvedSource): Promise<string> {
+async function adviseTls({ endpoints }: StoreAddress): Promise<string> {
   const plain = endpoints.find((url) => url.startsWith('http:'));
   const at = plain === undefined ? undefined : parseEndpoint(plain.slice('http://'.length));
   if (at === undefined) return '';
@@ -425,7 +425,7 @@ function adviseSecret(reason: string): string {
 }
 
 /** Returns the start of the error message for endpoints that do not serve the etcd API. */
-async function advisePort({ endpoints: [url = ''] }: ResolvedSource): Promise<string> {
+async function advisePort({ endpoints: [url = ''] }: StoreAddress): Promise<string> {
   const at = parseEndpoint(hostAndPortOf(url));
   const kind = at && (await portKindAt(at));
   if (kind === undefined || kind === 'etcd') return '';

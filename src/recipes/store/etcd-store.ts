@@ -6,7 +6,7 @@ import type { WatchRequest } from '../../model/kv/store-request.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';
 import { EtcdCalls } from './etcd-calls.ts';
 import { EtcdWatch } from './etcd-watch.ts';
-import type { ResolvedSource } from './source.ts';
+import type { StoreAddress } from './store-address.ts';
 import {
   AT_ONCE,
   firstKey,
@@ -35,7 +35,7 @@ export class EtcdStore implements Store {
   /**
    * `find` resolves the store's address. It is called on the first request, and again on the next request if it throws.
    */
-  constructor(find: () => ResolvedSource) {
+  constructor(find: () => StoreAddress) {
     const moveWatches = (): void => {
       for (const watch of this.#watches) watch.move();
     };

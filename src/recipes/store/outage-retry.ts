@@ -1,9 +1,7 @@
 /** Helpers for operations that must survive a store outage. */
 import { sleep } from '../../api/abortable.ts';
-import { OutcomeUnknownError } from '../../api/handle-errors.ts';
-import { UnreachableError } from '../../client/client-errors.ts';
 import type { Context } from '../context.ts';
-import { LostError } from '../errors.ts';
+import { isOutage } from '../errors.ts';
 
 const RETRY_MS = 500;
 
@@ -30,11 +28,6 @@ export async function retryDuringOutage<T>(
   }
   await context.paceAfterStop();
   return undefined;
-}
-
-/** Returns true if the store did not respond or the lease was lost, in which case a retry may succeed. */
-export function isOutage(error: unknown): boolean {
-  return error instanceof UnreachableError || error instanceof OutcomeUnknownError || error instanceof LostError;
 }
 
 /** Resolves after `ms`, or earlier if the `Coordination` is closed. */

@@ -19,34 +19,13 @@ import type { ClusterCredentials } from '../../client/client-options.ts';
 import { defaultCredentials } from '../../client/secret-credentials.ts';
 import { type LocalProcesses, localProcesses } from '../../io/platform/local-processes.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
-import type { EtcdCertificateFiles } from '../../io/etcd-client/etcd-certificates.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../../model/endpoint.ts';
 import { TAG_EP_SERF } from '../../model/gossip/tags.ts';
 import { EtcdStore } from './etcd-store.ts';
 import { NodeStore } from './node-store.ts';
 import type { StoreNode } from './node-watches.ts';
 import { QueuedStore } from './queued-store.ts';
-
-export interface StoreAddress extends EtcdCertificateFiles {
-  /**
-   * The store's addresses, each written as `host:port`. The port defaults to 2379. Add the prefix `https://` to use
-   * TLS.
-   */
-  readonly endpoints: readonly string[];
-  /** The user name, for a store that has authentication enabled. Default: none. */
-  readonly user?: string;
-  /** The password for `user`. Default: empty. */
-  readonly password?: string;
-  /**
-   * Credentials for a secured funknode cluster, as returned by `readCredential` in `funknode/client`. Use them instead
-   * of certificate files. Default: those of the secret in `FUNKNODE_SECRET` or `FUNKNODE_SECRET_FILE`, unless there are
-   * certificate files or an endpoint starts with `http://`.
-   */
-  readonly credentials?: ClusterCredentials;
-}
-
-/** A source whose endpoints have been converted to URLs. */
-export type ResolvedSource = StoreAddress;
+import type { StoreAddress } from './store-address.ts';
 
 /** A node that is embedded in this process: a `FunkNode`, or its `handle`. */
 export interface NodeWithClients {
@@ -129,7 +108,7 @@ export function localProcessesFor(source: StoreSource): LocalProcesses | undefin
   });
 }
 
-function resolveAddress(given: StoreAddress): ResolvedSource {
+function resolveAddress(given: StoreAddress): StoreAddress {
   if (given.endpoints.length === 0) throw new InvalidArgumentError('at least one endpoint is required');
   const { credentials, caFile, certFile, keyFile } = given;
   if ((certFile === undefined) !== (keyFile === undefined))

@@ -9,8 +9,8 @@ import { EtcdCertificates } from '../../io/etcd-client/etcd-certificates.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { renewalNodes } from './renewal-nodes.ts';
-import type { ResolvedSource } from './source.ts';
 import { callGuarded } from '../failure-reports.ts';
+import type { StoreAddress } from './store-address.ts';
 
 /**
  * How often to check whether the credential has been renewed. The check runs only while
@@ -27,7 +27,7 @@ export interface StoreTls {
 }
 
 /** Rejects with an `InvalidArgumentError` if the certificates cannot be used. */
-export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
+export async function openStoreTls(source: StoreAddress): Promise<StoreTls> {
   const { endpoints, credentials } = source;
   if (!endpoints.some((endpoint) => endpoint.startsWith('https:'))) {
     const insecure = grpc.credentials.createInsecure();
@@ -44,7 +44,7 @@ export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
   }
 }
 
-async function fromFiles(source: ResolvedSource): Promise<StoreTls> {
+async function fromFiles(source: StoreAddress): Promise<StoreTls> {
   const onReloadFailed = (): void => callGuarded('onReloadFailed', () => source.onReloadFailed?.());
   const certificates = await EtcdCertificates.open({ ...source, onReloadFailed }, NO_LOG);
   let { credentials } = certificates;

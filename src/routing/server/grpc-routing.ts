@@ -10,15 +10,25 @@ import {
   type ServerInterceptor,
   type ServiceDefinition,
 } from '@grpc/grpc-js';
-import { callback, checkCall, fields, InvalidArgumentError } from '../../base/arguments.ts';
-import { checkArguments } from '../../api/checked-methods.ts';
+import {
+  callback,
+  type Check,
+  checkCall,
+  either,
+  fields,
+  InvalidArgumentError,
+  isObject,
+  optional,
+  recordOf,
+  text,
+} from '../../base/arguments.ts';
+import { checkArguments, type MethodChecks } from '../../api/checked-methods.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { Ownership } from '../../model/shards/shard-map.ts';
 import { OwnerSessions } from './owner-sessions.ts';
 import { HEADER_EPOCH, HEADER_SHARD } from '../shared/route-headers.ts';
-import { type GrpcRoute, RoutedCall, SERVED_OWNERSHIPS } from './routed-call.ts';
-import { GRPC_ARGUMENTS } from './routing-arguments.ts';
+import { type GrpcRoute, type MethodRoute, RoutedCall, SERVED_OWNERSHIPS } from './routed-call.ts';
 import type { ShardRouter } from './shard-router.ts';
 
 /** The metadata of a call in any version of grpc-js. */
@@ -26,21 +36,6 @@ type CallMetadata = Pick<Metadata, 'get'>;
 
 /** The second signature fits the servers of other versions of grpc-js, whose classes are different types. */
 type RoutingInterceptor = ServerInterceptor & (<Call>(method: { readonly path: string }, call: object) => Call);
-
-/**
- * Determines which shard a call belongs to, either from its first (or only) message or from its metadata alone. The
- * function must return an integer from 0 to `shardCount` - 1. If it returns anything else or throws, the call is
- * rejected with INVALID_ARGUMENT. It must be synchronous, and may be called again if the number of shards changes.
- */
-export type MethodRoute<Request> =
-  | {
-      /** Returns the call's shard based on its first (or only) message. */
-      shardOf(request: Request, shardCount: number): number;
-    }
-  | {
-      /** Returns the call's shard based on its metadata, without decoding a message. */
-      shardOfMetadata(metadata: Metadata, shardCount: number): number;
-    };
 
 type RequestOf<Method> = Method extends
   | MethodDefinition<infer Request, unknown>
@@ -74,6 +69,20 @@ const UNROUTED: Responder = {
         pass(metadata);
       },
     }),
+};
+
+const ROUTE: Check = either(
+  '{ shardOf } or { shardOfMetadata }',
+  [(value) => isObject(value) && 'shardOfMetadata' in value, optionFields({ shardOfMetadata: callback }, ['shardOf'])],
+  [isObject, optionFields({ shardOf: callback }, ['shardOfMetadata'])],
+);
+
+const GRPC_ARGUMENTS: MethodChecks<GrpcRouting> = {
+  rejecting: {},
+  throwing: {
+    interceptor: 'inside',
+    service: { service: recordOf(fields({ path: text })), routes: recordOf(optional(ROUTE)) },
+  },
 };
 
 /**

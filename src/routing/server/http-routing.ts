@@ -4,13 +4,29 @@
  */
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { checkCall } from '../../base/arguments.ts';
-import { checkArguments } from '../../api/checked-methods.ts';
+import { count } from '../../api/shared-checks.ts';
+import {
+  type ArgumentChecks,
+  booleanValue,
+  callback,
+  type Check,
+  checkCall,
+  fields,
+  isObject,
+  kind,
+  optional,
+  signal,
+  text,
+  wholeNumber,
+} from '../../base/arguments.ts';
+import { checkArguments, type MethodChecks } from '../../api/checked-methods.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
+import { optionFields } from '../../io/option-fields.ts';
 import type { Ownership } from '../../model/shards/shard-map.ts';
 import { serveFetch } from './fetch-routing.ts';
 import { serveRequest } from './handler-routing.ts';
 import type { HeaderValues } from './http-headers.ts';
+import type { Brought, HttpHost, RequestHead, ShardOf } from './http-host.ts';
 import { statusOfRefusal } from './http-refusal.ts';
 import { declineOffer } from './declined-upgrade.ts';
 import { HttpShutdown, type ShutDownOptions } from './http-shutdown.ts';
@@ -23,28 +39,18 @@ import {
   HEADER_MAP,
   HEADER_REDIRECT,
   HEADER_SHARD,
-  type HeaderReader,
-  readRouteResponse,
   readRouteRequest,
+  readRouteResponse,
 } from '../shared/route-headers.ts';
 import { httpEnd, pathOf, RequestTrace } from '../shared/request-trace.ts';
-import { HTTP_ARGUMENTS, HTTP_OPTIONS } from './routing-arguments.ts';
 import {
-  type Here,
-  OwnerUnreachableError,
   forRetry,
+  OwnerUnreachableError,
   retryBackoffMs,
   type RoutingRequest,
   type ShardRouter,
 } from './shard-router.ts';
 import { serveUpgrade } from './upgrade-routing.ts';
-
-/**
- * Determines which shard a request belongs to, based on its method, URL and headers. Return an integer from 0 to
- * `shardCount` - 1, or undefined if the request does not belong to a shard and should be served locally. If the
- * function returns anything else or throws, the request is rejected with 400. It must be synchronous.
- */
-export type ShardOf<Request> = (request: Request, shardCount: number) => number | undefined;
 
 export interface HttpRoutingOptions {
   /**
@@ -76,42 +82,34 @@ const NO_DOWNGRADE: string =
   'the request arrived over HTTPS, but the router has no tls option, and does not forward it in plain text: set tls, ' +
   'which in a secured cluster is () => node.tls ?? {}';
 
-/** A request's method, URL and headers, in a form that is independent of the kind of server. */
-export interface RequestHead {
-  readonly method: string;
-  readonly url: string;
-  readonly header: HeaderReader;
-  readonly headers: HeaderValues;
-  readonly shardOf: (shardCount: number) => number | undefined;
-  /** The request body. See {@link OwnerRequest}. */
-  readonly body: OwnerRequest['body'];
-  readonly signal: AbortSignal;
-  /** Whether the request has reached this server over TLS. */
-  readonly isEncrypted: boolean;
-  /** The value of the `Upgrade` header. */
-  readonly upgrade: string | undefined;
-  /** Receives interim responses. See {@link OwnerRequest}. */
-  readonly onInformation?: OwnerRequest['onInformation'];
-}
+const HTTP_SERVER: Check = kind(
+  "a server from node:http or node:https, such as Fastify's app.server",
+  (value) => isObject(value) && typeof value['closeAllConnections'] === 'function',
+);
 
-/** The interface that {@link HttpRouting} provides to each kind of server. */
-export interface HttpHost {
-  readonly router: ShardRouter;
-  bring(head: RequestHead): Promise<Brought>;
-  behindProxy(request: object): boolean;
-}
+const DELAY: Check = wholeNumber(0, TIMER_MS_MAX);
 
-/**
- * The result of routing a request.
- *
- * - `here`: this node serves it.
- * - `unrouted`: it does not belong to a shard.
- * - `answered`: it was forwarded, and the owner has started to respond.
- */
-export type Brought =
-  | Here
-  | { readonly kind: 'unrouted' }
-  | { readonly kind: 'answered'; readonly away: Away; readonly answer: OwnerResponse };
+const HANDLERS: ArgumentChecks = { shardOf: callback, handle: callback };
+
+const HTTP_OPTIONS: ArgumentChecks = {
+  options: optionFields({ forwardedMax: optional(count), behindProxy: optional(booleanValue) }, [
+    'answerTimeoutMs',
+    'methodOf',
+  ]),
+};
+
+const HTTP_ARGUMENTS: MethodChecks<HttpRouting> = {
+  rejecting: {
+    bring: {
+      head: fields({ method: text, url: text, header: callback, headers: fields({}), shardOf: callback, signal }),
+    },
+    shutDown: {
+      server: HTTP_SERVER,
+      options: optional(optionFields({ drainMs: optional(DELAY), graceMs: optional(DELAY) })),
+    },
+  },
+  throwing: { handler: HANDLERS, upgrade: HANDLERS, fetch: HANDLERS },
+};
 
 /**
  * Routes HTTP requests to the owners of their shards.

@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { addForwardedFor, endToEndHeaders, toHeaderPairs } from './http-headers.ts';
-import type { RequestHead, ShardOf } from './http-routing.ts';
+import type { RequestHead, ShardOf } from './http-host.ts';
 import type { RequestBody } from './owner-exchange.ts';
 import { RouteError } from '../shared/route-error.ts';
 import { TRANSIT_HEADERS } from '../shared/route-headers.ts';

@@ -19,7 +19,6 @@ import {
 } from '@grpc/grpc-js';
 import { remainingMsUntil } from '../../io/deadlines.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
-import type { MethodRoute } from './grpc-routing.ts';
 import { grpcEnd, grpcRequest } from '../shared/grpc-trace.ts';
 import { OwnerCall, type OwnerCallEnd } from './owner-call.ts';
 import type { CallSlot, OwnerSessions } from './owner-sessions.ts';
@@ -518,3 +517,18 @@ function remainingTimeoutMs(deadline: Date | number): number | undefined {
   const leftMs = remainingMsUntil(deadline);
   return Number.isFinite(leftMs) ? leftMs : undefined;
 }
+
+/**
+ * Determines which shard a call belongs to, either from its first (or only) message or from its metadata alone. The
+ * function must return an integer from 0 to `shardCount` - 1. If it returns anything else or throws, the call is
+ * rejected with INVALID_ARGUMENT. It must be synchronous, and may be called again if the number of shards changes.
+ */
+export type MethodRoute<Request> =
+  | {
+      /** Returns the call's shard based on its first (or only) message. */
+      shardOf(request: Request, shardCount: number): number;
+    }
+  | {
+      /** Returns the call's shard based on its metadata, without decoding a message. */
+      shardOfMetadata(metadata: Metadata, shardCount: number): number;
+    };

@@ -3,9 +3,25 @@
  * owner yet. `grpc-routing.ts` and `http-routing.ts` do the forwarding.
  */
 import type { SecureContextOptions } from 'node:tls';
+import { optionFields } from '../../io/option-fields.ts';
 import { clusterTls } from '../../io/tls/secure-options.ts';
-import { checkCall, InvalidArgumentError } from '../../base/arguments.ts';
-import { checkArguments } from '../../api/checked-methods.ts';
+import {
+  anything,
+  type ArgumentChecks,
+  callback,
+  type Check,
+  checkCall,
+  either,
+  fields,
+  finiteMilliseconds,
+  InvalidArgumentError,
+  isObject,
+  kind,
+  optional,
+  signal,
+  text,
+} from '../../base/arguments.ts';
+import { checkArguments, type MethodChecks } from '../../api/checked-methods.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
@@ -23,12 +39,11 @@ import { RouteCounts } from './route-counts.ts';
 import { type Away, decideRoute, type RouteFacts, type RouteInput } from '../shared/route-decision.ts';
 import { RouteAbandonedError, RouteError } from '../shared/route-error.ts';
 import { RouteTable } from './route-table.ts';
-import { ROUTER, ROUTER_ARGUMENTS } from './routing-arguments.ts';
 import { setServerContext, type TlsServer } from './server-certificates.ts';
 import { ServedRequests } from './served-requests.ts';
 import { applicationErrorReporter } from '../../api/application-errors.ts';
 import { guardListener } from '../../api/guarded-calls.ts';
-import { checkedShardOf } from '../../api/shared-checks.ts';
+import { checkedShardOf, count, number, signalOptions } from '../../api/shared-checks.ts';
 import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 import type { ShardKey, ShardNumbering } from '../../model/shards/shard-hash.ts';
 import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
@@ -121,6 +136,57 @@ const TEST_WAIT_MS_MAX = 5_000;
 const RECHECK_MS = 250;
 const WAITING_MAX = 10_000;
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
+
+const SHARDS: Check = kind(
+  'shard numbers in an array or a Set',
+  (value) => typeof value === 'object' && value !== null && Symbol.iterator in value,
+);
+
+const REQUEST: Check = fields({ shardOf: callback, method: text, bytes: count, until: number, signal });
+
+const AWAY: Check = fields({ owner: text, endpoint: fields({ host: text, port: count }) });
+
+const TLS_SERVER: Check = kind(
+  'a Node.js server or gRPC ServerCredentials',
+  (value) => isObject(value) && ['setSecureContext', 'listen', '_isSecure'].some((method) => method in value),
+);
+
+/** Argument checks for the `ShardRouter` constructor. */
+const ROUTER: ArgumentChecks = {
+  node: either(
+    'a FunkNode',
+    [(node) => findHost(node) !== undefined, anything],
+    [isObject, fields({ handle: fields({}) })],
+  ),
+  options: optionFields(
+    {
+      service: text,
+      waitMsMax: optional(finiteMilliseconds),
+      waitingMax: optional(count),
+      waitingBytesMax: optional(count),
+      hopsMax: optional(count),
+      onError: optional(callback),
+    },
+    ['tls'],
+  ),
+};
+
+const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {
+  rejecting: {
+    whenIdle: { shards: SHARDS, options: signalOptions },
+    place: { ask: REQUEST },
+    bring: { ask: REQUEST, reach: callback },
+    pause: { ask: REQUEST, away: AWAY, ms: finiteMilliseconds },
+  },
+  throwing: {
+    shardOf: 'inside',
+    isStillAway: { ask: REQUEST, away: AWAY },
+    onAway: { ask: fields({ method: text }), away: AWAY },
+    keepCertificateCurrent: { server: TLS_SERVER, options: optional(fields({})) },
+    onOwnerGone: { listener: callback },
+    onEndpointGone: { listener: callback },
+  },
+};
 
 /**
  * Finds the owner for each request to a service. Pass it to `HttpRouting` or `GrpcRouting`, which forward the requests.

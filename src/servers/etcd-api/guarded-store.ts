@@ -11,8 +11,8 @@ import { leasesOf, permissionsForOperation } from '../../api/access/key-permissi
 import type { StoreAccess, StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
 import type { Caller, AccessRequirement, Refusal } from '../../model/security/access.ts';
 import type { AuthView } from '../../model/security/auth.ts';
-import { type ItemList, keysOf, type Reader } from '../../model/kv/item-list.ts';
-import type { LeaseId, Revision } from '../../model/kv/kv.ts';
+import { keysOf, type Reader } from '../../model/kv/item-list.ts';
+import type { ItemList, LeaseId, Revision } from '../../model/kv/kv.ts';
 import type { StoreResponse, StoreRequest, WatchRequest } from '../../model/kv/store-request.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';

@@ -9,16 +9,13 @@ import { TAG_EP_CLIENT } from '../../model/gossip/tags.ts';
 import { STATUS } from '../../io/grpc/status.ts';
 import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { EtcdError } from './etcd-error.ts';
-import type { RelayContext } from './leader-relay.ts';
+import type { LeaderClients, ServiceContext } from './service.ts';
 
 /** The call timeout. It is longer than the leader's own timeout for a membership change. */
 const CALL_TIMEOUT_MS = 12_000;
 
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
 type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
-
-/** The open clients, keyed by target, each with its number of in-flight calls. */
-export type LeaderClients = Map<string, { readonly client: Client; calls: number }>;
 
 /** Sends a request to the leader. Rejects with {@link EtcdError}. */
 export async function callLeader<Path extends keyof Methods>(
@@ -80,3 +77,5 @@ function toEtcdError({ code, details }: ServiceError): EtcdError {
   const name = Object.entries(STATUS).find(([, number]) => number === code)?.[0] as keyof typeof STATUS | undefined;
   return new EtcdError(name ?? 'unknown', details);
 }
+
+export type RelayContext = Pick<ServiceContext, 'handle' | 'identity' | 'leaderClients'>;

@@ -4,8 +4,9 @@ import { NotLeaderError } from '../../api/handle-errors.ts';
 import { callerOf, forwardingMetadata } from '../../api/access/forwarded-caller.ts';
 import type { MessageInit } from '../../wire/etcd/message-codec.ts';
 import { EtcdError } from './etcd-error.ts';
+import type { RelayContext } from './leader-call.ts';
 import { asEtcdError } from './node-errors.ts';
-import { type Service, type ServiceContext, unary } from './service.ts';
+import { type Service, unary } from './service.ts';
 
 /** The metadata key that counts how many times the request has been forwarded. */
 const RELAYED_KEY = 'funknode-relayed';
@@ -14,8 +15,6 @@ const RELAYS_MAX = 2;
 
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
 type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
-
-export type RelayContext = Pick<ServiceContext, 'handle' | 'identity' | 'leaderClients'>;
 
 /**
  * Creates a method that runs `respond` on the leader. Other nodes forward the request to the leader. The node's errors

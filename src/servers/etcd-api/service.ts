@@ -1,4 +1,5 @@
 /** The building blocks of the etcd services. */
+import type { Client } from '@grpc/grpc-js';
 import { METHODS, type Messages, type Methods } from '../../gen/etcd-messages.ts';
 import type { Logins } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -10,7 +11,6 @@ import { decodeRequest, encodeMessage, type MessageInit } from '../../wire/etcd/
 import type { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { endWithError } from './etcd-error.ts';
 import type { ReplyHeader } from './reply-header.ts';
-import type { LeaderClients } from './leader-call.ts';
 
 /** The dependencies that are available to a service. */
 export interface ServiceContext {
@@ -82,3 +82,6 @@ export function unary<Path extends keyof Methods>(
   };
   return { [path]: { kind: 'unary', handle: (call: GrpcCall, bytes: Uint8Array) => void handle(call, bytes) } };
 }
+
+/** The open clients, keyed by target, each with its number of in-flight calls. */
+export type LeaderClients = Map<string, { readonly client: Client; calls: number }>;

@@ -20,7 +20,7 @@ import { loadProtos } from '../../api/management/protos.ts';
 import { PacedCalls } from './paced-calls.ts';
 import { addReflection } from './reflection.ts';
 import { callerOf, type HandlerContext } from './rpc.ts';
-import type { ManagementServerOptions } from './server.ts';
+import type { ManagementServerOptions } from './server-options.ts';
 import { createHandlers, implementService } from './services.ts';
 import { StreamRegistry } from './stream-registry.ts';
 import { containingHost } from './contained-service.ts';

@@ -16,8 +16,8 @@ import type { Steps } from '../../base/steps.ts';
 import { ChunkPump, type ChunkSink } from '../../io/chunk-pump.ts';
 import { framedChunks, isLargeReply, type LargeReply } from '../../io/grpc/large-reply.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
-import { ListExpiredError, type PinnedLists, pairsOf } from '../../model/kv/item-list.ts';
-import type { KeyValue, KvResult, Revision } from '../../model/kv/kv.ts';
+import { ListExpiredError, pairsOf } from '../../model/kv/item-list.ts';
+import type { KeyValue, KvResult, PinnedLists, Revision } from '../../model/kv/kv.ts';
 import {
   delimitedSize,
   type ItemCodec,

@@ -26,9 +26,9 @@ import {
 } from '../../api/management/errors.ts';
 import { CHANNEL_OPTIONS } from '../../api/management/grpc-options.ts';
 import { methodTimeoutMs } from '../../api/management/methods.ts';
-import { type HandlerContext, HOPS_KEY, noResponse, type UnaryCall } from './rpc.ts';
 import { FUNK_CODE_KEY } from '../../api/management/status.ts';
 import { type CallableMethod, type UnaryCallOptions, callUnary } from '../../api/management/unary-call.ts';
+import { HOPS_KEY, noResponse, type UnaryCall } from './unary-call.ts';
 
 /** The connection timeout. */
 const CONNECT_TIMEOUT_MS = 2_000;
@@ -220,9 +220,14 @@ export function explainUnreachable(
   );
 }
 
+interface ForwardingContext {
+  readonly handle: NodeHandle;
+  readonly forwarder: LeaderForwarder;
+}
+
 /** Calls `here` if `nodeId` is empty or names this node. Otherwise, forwards the call with the method's timeout. */
 export async function atNode<Request extends { readonly nodeId: string }, Response>(
-  context: HandlerContext,
+  context: ForwardingContext,
   call: UnaryCall<Request>,
   method: CallableMethod<Request, Response>,
   here: () => Promise<Response>,
@@ -235,7 +240,7 @@ export async function atNode<Request extends { readonly nodeId: string }, Respon
 
 /** Calls `here` if this node is the leader. Otherwise forwards the call to the leader. */
 export async function atLeader<Request, Response>(
-  context: HandlerContext,
+  context: ForwardingContext,
   call: UnaryCall<Request>,
   method: CallableMethod<Request, Response>,
   here: () => Promise<Response> | Response,

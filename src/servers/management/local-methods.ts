@@ -7,15 +7,9 @@ import type { NodeId } from '../../model/ids.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { authorizeMethod } from './method-permissions.ts';
 import { peerText } from './peer-text.ts';
-import {
-  CallAborter,
-  type HandlerContext,
-  identifyCaller,
-  reportIfUnexpected,
-  runUnary,
-  type UnaryCall,
-} from './rpc.ts';
+import { CallAborter, type HandlerContext, identifyCaller, reportIfUnexpected, runUnary } from './rpc.ts';
 import type { Handlers } from './services.ts';
+import type { UnaryCall } from './unary-call.ts';
 
 type Definition = ServiceDefinition[string];
 

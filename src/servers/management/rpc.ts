@@ -12,7 +12,7 @@ import type { ManageWorkload } from '../../api/manage-workload.ts';
 import type { Caller } from '../../model/security/access.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
+import { StoppedError } from '../../api/handle-errors.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import { callerOf as callerFrom } from '../../api/access/forwarded-caller.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -22,11 +22,11 @@ import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
 import { identifyPeer } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import type { AttachApplication } from './application-stream.ts';
 import type { CallCounts } from './call-counts.ts';
 import { CallerGoneError, StreamLimitError } from '../../api/management/errors.ts';
 import { findPolicy, methodTimeoutMs } from '../../api/management/methods.ts';
 import type { LocalCaller } from '../../api/local-calls.ts';
-import type { AttachApplication } from './handlers/own.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { whileAllowed } from './method-permissions.ts';
 import type { MapHistory } from './map-history.ts';
@@ -34,9 +34,7 @@ import type { StreamRegistry } from './stream-registry.ts';
 import type { Protos } from '../../api/management/protos.ts';
 import { grpcStatus, INTERNAL_ERROR, isExpectedError, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
-
-/** The metadata key that counts how many times the call has been forwarded. */
-export const HOPS_KEY = 'funk-hops';
+import { HOPS_KEY, noResponse, type UnaryCall } from './unary-call.ts';
 
 /**
  * Reloads the settings. Returns the settings that changed, those that require a restart, and those that were rejected.
@@ -67,18 +65,6 @@ export interface HandlerContext {
   readonly attachApplication?: AttachApplication | undefined;
 }
 
-export interface UnaryCall<Request> {
-  readonly request: Request;
-  readonly caller: Caller;
-  /** The number of times that the call has been forwarded. */
-  readonly hops: number;
-  readonly deadline: Date | number;
-  /** A signal that is aborted when the caller disconnects or the method times out. */
-  readonly signal: AbortSignal;
-  /** Whether the response is sent over a connection, and so can be one from `large-responses.ts`. */
-  readonly isRemote?: boolean;
-}
-
 export type UnaryHandler<Request, Response> = (
   context: HandlerContext,
   call: UnaryCall<Request>,
@@ -93,12 +79,6 @@ export interface UnaryRpc<Request, Response> {
 /** The result of a unary method, which is either a response or an error status. */
 export type UnaryResult<Response> =
   { readonly failure?: undefined; readonly response: Response } | { readonly failure: StatusObject };
-
-/** Returns the error for a call without a response. `method` is a name or a path. A read cannot take effect later. */
-export function noResponse(what: string, method: string): OutcomeUnknownError {
-  const isRead = findPolicy(method.replace(/^\//, ''))?.mutates === false;
-  return new OutcomeUnknownError(isRead ? what : `${what}; the request may still take effect`);
-}
 
 /** Aborts a unary call. Most handlers never use the signal, which is expensive, so it is created on demand. */
 export class CallAborter {

@@ -9,7 +9,6 @@ import { responseError, RPC_ERRORS } from './errors.ts';
 import { rpcLogLevel } from './log-lines.ts';
 import type { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
-import type { CommandResult } from './session.ts';
 import { compilePattern, FilterTooCostlyError, MatchBudget, TAG_FILTERS_MAX } from '../../base/pattern.ts';
 import type { Member } from '../../model/gossip/member.ts';
 
@@ -235,4 +234,16 @@ function compileOptional(expression: string, budget: MatchBudget): ((text: strin
 function anchored(expression: string, budget: MatchBudget): ((text: string) => boolean) | undefined {
   // As in a Serf agent, the anchors are added without grouping, so `a|b` means `^a` or `b$`.
   return compilePattern(`^${expression}$`, budget);
+}
+
+export interface CommandResult {
+  readonly error: string;
+  /** The response body. If a command has one, it is sent even with an error, because Serf's client always reads it. */
+  readonly body?: RpcBody;
+  /** Called after the response has been written. */
+  readonly after?: () => void;
+  /** Whether to close the connection after the response. */
+  readonly isLast?: boolean;
+  /** Whether to delay the response until the node has left. */
+  readonly isHeld?: boolean;
 }

@@ -7,9 +7,9 @@ import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
-import { encodeRpcResponse, type RpcBody } from '../../wire/serf/rpc-response.ts';
+import { encodeRpcResponse } from '../../wire/serf/rpc-response.ts';
 import { readRpcRequest, RPC_REQUEST_BYTES_MAX, type RpcRequest } from '../../wire/serf/rpc-request.ts';
-import { executeCommand } from './commands.ts';
+import { type CommandResult, executeCommand } from './commands.ts';
 import { RPC_ERRORS } from './errors.ts';
 import { ClientWriter } from './outlet.ts';
 import { OpenStreams } from './open-streams.ts';
@@ -30,18 +30,6 @@ const WRONG_KEYS_MAX = 8;
 const DRAIN_TIMEOUT_MS = 30_000;
 const DRAIN_CHECK_MS = 50;
 const REQUESTS: JobQueues = new JobQueues();
-
-export interface CommandResult {
-  readonly error: string;
-  /** The response body. If a command has one, it is sent even with an error, because Serf's client always reads it. */
-  readonly body?: RpcBody;
-  /** Called after the response has been written. */
-  readonly after?: () => void;
-  /** Whether to close the connection after the response. */
-  readonly isLast?: boolean;
-  /** Whether to delay the response until the node has left. */
-  readonly isHeld?: boolean;
-}
 
 export class Session {
   readonly #socket: Socket;

@@ -10,8 +10,8 @@ import type { Boot, LogIndex, MemberId, NodeId } from '../../model/ids.ts';
 import { isMemberId, isNodeId } from '../../model/ids.ts';
 import { PAUSE_HOLDER_BYTES_MAX, PAUSE_REASON_BYTES_MAX } from '../../model/cluster/pause.ts';
 import { PERMIT_HOLDER_BYTES_MAX } from '../../model/cluster/restart-permit.ts';
-import type { ShardHash } from '../../model/shards/shard-map.ts';
 import type { Timing, TimingRecord } from '../../model/cluster/timing.ts';
+import type { ShardHash } from '../../model/shards/shard-hash.ts';
 import { readId } from '../decoded.ts';
 import { writeKvBatch } from '../kv/batch.ts';
 import {

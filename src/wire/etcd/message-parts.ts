@@ -4,7 +4,7 @@
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { Steps } from '../../base/steps.ts';
-import type { ItemList } from '../../model/kv/item-list.ts';
+import type { ItemList } from '../../model/kv/kv.ts';
 import { MessageWriter } from './message-writer.ts';
 
 /** The limits for one chunk, which takes less than a millisecond to encode. A single item can exceed the byte limit. */

@@ -7,8 +7,8 @@
  */
 import { ByteReader, ByteWriter, concatBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { type ItemList, idsOf, keysOf, pairsOf, type SizedList, withLazyArray } from '../../model/kv/item-list.ts';
-import type { KeyValue, KvResult, LeaseId } from '../../model/kv/kv.ts';
+import { idsOf, keysOf, pairsOf, type SizedList, withLazyArray } from '../../model/kv/item-list.ts';
+import type { ItemList, KeyValue, KvResult, LeaseId } from '../../model/kv/kv.ts';
 import { isKvResult, type StoreResponse, type StoreResult } from '../../model/kv/store-request.ts';
 import { readList } from './auth-view.ts';
 import { readLease, writeLease } from './lease.ts';

@@ -6,7 +6,8 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import { SHARD_COUNT_MAX, type ShardMap, slotCount } from '../../model/shards/shard-map.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-functions.ts';
+import { type ShardMap, slotCount } from '../../model/shards/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shards/shard-settings.ts';
 import { tryDecode } from '../decoded.ts';
 import {

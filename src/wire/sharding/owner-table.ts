@@ -7,7 +7,8 @@ import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isNodeId } from '../../model/ids.ts';
 import type { Boot } from '../../model/ids.ts';
-import { NO_STANDBY, type Owner, SHARD_COUNT_MAX, type ShardMap, slotCount } from '../../model/shards/shard-map.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-functions.ts';
+import { NO_STANDBY, type Owner, type ShardMap, slotCount } from '../../model/shards/shard-map.ts';
 import { REPLICAS_MAX } from '../../model/shards/shard-settings.ts';
 import { readId } from '../decoded.ts';
 

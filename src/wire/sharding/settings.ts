@@ -7,6 +7,7 @@ import { DecodeError } from '../../base/errors.ts';
 import { isNodeId } from '../../model/ids.ts';
 import type { LogIndex, NodeId } from '../../model/ids.ts';
 import { isRuleTarget, SELECTOR_ID_BYTES_MAX } from '../../model/shards/node-selector.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-functions.ts';
 import {
   MOVE_CAP_MAX,
   NODE_WEIGHT_MAX,
@@ -19,7 +20,6 @@ import {
   type ShardSettings,
   WORKER_QUARANTINE_MS_MAX,
 } from '../../model/shards/shard-settings.ts';
-import { SHARD_COUNT_MAX } from '../../model/shards/shard-map.ts';
 import { readId } from '../decoded.ts';
 
 /**

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { SHARD_COUNT_MAX } from '../../../src/model/shards/shard-map.ts';
+import { SHARD_COUNT_MAX } from '../../../src/model/shards/shard-functions.ts';
 import type { ShardSettingsChange } from '../../../src/model/shards/shard-plan.ts';
 import {
   DEFAULT_SHARD_SETTINGS,

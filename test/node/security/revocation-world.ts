@@ -15,8 +15,8 @@ import {
   newKeyPair,
 } from '../../../src/io/tls/certificate-authority.ts';
 import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
-import { type PresentedCertificate, parseCertificate } from '../../../src/io/tls/node-certificates.ts';
-import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
+import { parseCertificate } from '../../../src/io/tls/node-certificates.ts';
+import type { PresentedCertificate, TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
 import type { MemberId, NodeId } from '../../../src/model/ids.ts';
 import type { MemberView, NodeView } from '../../../src/model/node/node-view.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';

@@ -2,11 +2,8 @@
  * Two management servers on loopback, backed by fake nodes of one cluster. n1 is the leader, n2 is a follower, and n3
  * is unreachable.
  */
-import {
-  createManagementServer,
-  type ManagementServer,
-  type ManagementServerOptions,
-} from '../../../src/servers/management/server.ts';
+import type { ManagementServerOptions } from '../../../src/servers/management/server-options.ts';
+import { createManagementServer, type ManagementServer } from '../../../src/servers/management/server.ts';
 import { formatEndpoint } from '../../../src/model/endpoint.ts';
 import type { NodeView } from '../../../src/model/node/node-view.ts';
 import { TAG_EP_SERF } from '../../../src/model/gossip/tags.ts';

@@ -7,7 +7,7 @@ import { loadProtos } from '../../../src/api/management/protos.ts';
 import { connectManagement } from '../../../src/client.ts';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
 import { LeaderForwarder, toForwardingError } from '../../../src/servers/management/leader-forwarder.ts';
-import type { UnaryCall } from '../../../src/servers/management/rpc.ts';
+import type { UnaryCall } from '../../../src/servers/management/unary-call.ts';
 import { fakeMember } from '../../fake-node-handle.ts';
 import { until } from '../../support/until.ts';
 import { bearer } from '../access/users.ts';

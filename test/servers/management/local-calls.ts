@@ -1,7 +1,7 @@
 /** Calls a fake leader's management methods in-process, with the same encoding, permissions and errors as over gRPC. */
 import type { TestContext } from 'node:test';
 import { status } from '@grpc/grpc-js';
-import type { ManagementServerOptions } from '../../../src/servers/management/server.ts';
+import type { ManagementServerOptions } from '../../../src/servers/management/server-options.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { serve } from './cluster-of-two.ts';
 

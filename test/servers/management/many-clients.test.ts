@@ -11,7 +11,7 @@ import type { GetShardMapResponse__Output } from '../../../src/gen/funk/v1/GetSh
 import type { GetStatusResponse__Output } from '../../../src/gen/funk/v1/GetStatusResponse.ts';
 import type { WatchResponse__Output } from '../../../src/gen/funk/v1/WatchResponse.ts';
 import type { ShardMap } from '../../../src/model/shards/shard-map.ts';
-import type { ManagementServerOptions } from '../../../src/servers/management/server.ts';
+import type { ManagementServerOptions } from '../../../src/servers/management/server-options.ts';
 import { FakeNodeHandle, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 import { SlowWork } from '../../io/pacing/slow-work.ts';
 import { until } from '../../support/until.ts';

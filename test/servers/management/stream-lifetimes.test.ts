@@ -6,8 +6,9 @@ import { type AccessControl, OPEN_ACCESS } from '../../../src/api/access/access-
 import { abortable } from '../../../src/api/abortable.ts';
 import { serviceDefinition } from '../../../src/api/management/service-definition.ts';
 import type { Refusal } from '../../../src/model/security/access.ts';
+import type { ApplicationStream } from '../../../src/servers/management/application-stream.ts';
 import { exchange } from '../../../src/servers/management/handlers/exchange.ts';
-import { type ApplicationStream, own } from '../../../src/servers/management/handlers/own.ts';
+import { own } from '../../../src/servers/management/handlers/own.ts';
 import { watch } from '../../../src/servers/management/handlers/watch.ts';
 import { streaming } from '../../../src/servers/management/rpc.ts';
 import { fakeMember, fakeShardMap } from '../../fake-node-handle.ts';

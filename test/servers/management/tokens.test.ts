@@ -8,7 +8,8 @@ import { RefusedError } from '../../../src/api/handle-errors.ts';
 import { fingerprintOf, verifySecret, parseToken } from '../../../src/io/tls/token-text.ts';
 import { InvalidRequestError } from '../../../src/api/management/errors.ts';
 import { createToken, listTokens, revokeTokens } from '../../../src/servers/management/handlers/tokens.ts';
-import type { HandlerContext, UnaryCall } from '../../../src/servers/management/rpc.ts';
+import type { HandlerContext } from '../../../src/servers/management/rpc.ts';
+import type { UnaryCall } from '../../../src/servers/management/unary-call.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { FakeStoreAccess } from '../etcd-api/fake-store-access.ts';
 

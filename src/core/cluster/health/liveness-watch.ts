@@ -11,7 +11,8 @@ import type { BaseContext } from '../base-context.ts';
 import { drop, notify } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Gossip } from '../peers/gossip.ts';
-import type { Peers, Peer } from '../peers/peers.ts';
+import type { Peer } from '../peers/peer-table.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
 

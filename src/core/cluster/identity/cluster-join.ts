@@ -16,29 +16,56 @@ import { TAG_EP_SERF } from '../../../model/gossip/tags.ts';
 import type { Yielded } from '../../../model/cluster/yielded-cluster.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { PeerResponse } from '../../../wire/peer/peer-message.ts';
+import type { BaseContext } from '../base-context.ts';
 import { type StandaloneEtcdConfig, ownTiming } from '../config.ts';
 import { outlineOf } from '../../../model/cluster/log.ts';
-import type { ClusterContext } from '../context.ts';
 import { notify, warn } from '../effects.ts';
-import { OwnMember } from '../own-member.ts';
+import { OwnMember, type OwnMemberContext } from '../own-member.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peer } from '../peers/peers.ts';
+import type { NodeLocations } from '../peers/node-locations.ts';
+import type { Peer } from '../peers/peer-table.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { ConsensusEffect } from '../replica/consensus.ts';
 import type { NewCluster } from '../replica/replicated-state.ts';
 import { isPlausibleTime } from '../replica/token-floor.ts';
-import { TokenLift } from '../replica/token-lift.ts';
+import { TokenLift, type TokenLiftContext } from '../replica/token-lift.ts';
+import type { GracefulLeave } from '../voters/graceful-leave.ts';
 import { logOfNewCluster, mintBoot, mintClusterId } from './cluster-creation.ts';
-import { isOnlyVoter } from './cluster-identity.ts';
+import { type ClusterIdentity, isOnlyVoter } from './cluster-identity.ts';
 import { conflictAdvice } from './conflict-advice.ts';
+import type { StartCheck } from './start-check.ts';
 
 /** The sequence number of the batch that holds a new cluster's first entries. Raft numbers its own batches from 1. */
 const CREATION_BATCH = 0;
 const HAS_LEFT = 'this node has left that cluster';
 
+type ClusterJoinContext = Pick<BaseContext, 'recovered' | 'router'> &
+  Omit<OwnMemberContext & TokenLiftContext, 'ownMember'> & {
+    readonly clusterIdentity: Pick<
+      ClusterIdentity,
+      | 'bind'
+      | 'clusterId'
+      | 'evaluate'
+      | 'evaluateSoon'
+      | 'follow'
+      | 'forget'
+      | 'isBound'
+      | 'onAbandoned'
+      | 'onClaim'
+      | 'onReset'
+      | 'setYielded'
+    >;
+    readonly gracefulLeave: Pick<GracefulLeave, 'onNewOwnMember' | 'phase'>;
+    readonly locations: NodeLocations;
+    readonly peers: Pick<Peers, 'endpoints' | 'onDiscovered' | 'peer'>;
+    readonly startCheck: Pick<StartCheck, 'isWaiting'>;
+    ownMember: OwnMember;
+  };
+
 export class ClusterJoin {
   /** The creation time in the last creation record that this process has written, if it has written one. */
   createdMs: number | undefined;
-  readonly #context: ClusterContext;
+  readonly #context: ClusterJoinContext;
   readonly #tokenLift: TokenLift;
   /** The cluster whose ID is being written to disk. `log` is set if this node is creating the cluster. */
   #pending: { readonly clusterId: ClusterId; readonly log: RecoveredLog | undefined } | undefined;
@@ -47,7 +74,7 @@ export class ClusterJoin {
   /** The record to store for the cluster that is being abandoned. It is set only if this node was the only voter. */
   #abandoned: AbandonedCluster | undefined;
 
-  constructor(context: ClusterContext) {
+  constructor(context: ClusterJoinContext) {
     this.#context = context;
     this.#tokenLift = new TokenLift(context);
   }

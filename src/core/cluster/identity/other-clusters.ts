@@ -8,7 +8,7 @@ import { type ClusterClaim, higherTokens, type IssuedTokens, NO_TOKENS } from '.
 import type { ClusterId, MemberId } from '../../../model/ids.ts';
 import { parseMergeStatus } from '../../../model/cluster/merge-status.ts';
 import type { Yielded } from '../../../model/cluster/yielded-cluster.ts';
-import type { Peer } from '../peers/peers.ts';
+import type { Peer } from '../peers/peer-table.ts';
 import { mustYield, type OwnCluster, prevails } from './merge-rules.ts';
 
 const CLAIM_REQUEST_INTERVAL_MS = 500;

@@ -11,13 +11,13 @@ import {
 } from '../../../model/cluster/merge-status.ts';
 import { isKvCommand } from '../../../wire/command/command.ts';
 import type { BaseContext } from '../base-context.ts';
-import { holdsLog, type Peer, type Peers } from '../peers/peers.ts';
+import type { Peer } from '../peers/peer-table.ts';
+import { holdsLog, type Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import { findCreationRecord, findReplaced } from '../replica/replicated-state.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
 import type { ClusterSize } from '../voters/cluster-size.ts';
 import type { ClusterIdentity } from './cluster-identity.ts';
-import type { ClusterJoin } from './cluster-join.ts';
 import { isEstablished, type OwnCluster } from './merge-rules.ts';
 import type { StartCheck } from './start-check.ts';
 
@@ -37,7 +37,7 @@ const NEW_TOGETHER_MS = 300_000;
 
 export interface OwnStatusContext extends Pick<BaseContext, 'config' | 'recovered' | 'wallMs'> {
   readonly clusterIdentity: Pick<ClusterIdentity, 'isBound' | 'mayCreate'>;
-  readonly clusterJoin: Pick<ClusterJoin, 'isCreating'>;
+  readonly clusterJoin: { readonly isCreating: boolean };
   readonly ownMember: {
     readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'raft' | 'state' | 'yieldsTo'>;
     readonly self: MemberId;

@@ -14,7 +14,8 @@ import type { NodeState } from '../../../model/node/node-state.ts';
 import type { OwnClaim } from '../../serf/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peer, Peers } from '../peers/peers.ts';
+import type { Peer } from '../peers/peer-table.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 
 /**

@@ -66,7 +66,7 @@ const LONG_KEY = 'a key is longer than 16 KiB';
 
 const PULLING_READER: Reader = { isOver: false, delivery: 'transferred' };
 
-type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs'> &
+export type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs'> &
   PendingRequestsContext &
   KvProposalsContext &
   LeaseClockContext &

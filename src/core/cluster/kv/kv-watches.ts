@@ -25,7 +25,7 @@ const STEP_INTERVAL_MS = 1;
  */
 const HISTORY_RETRY_MS = 1_000;
 
-interface KvWatchesContext {
+export interface KvWatchesContext {
   readonly ownMember: {
     readonly kv: Pick<KvService, 'beginHistory' | 'keysMax' | 'reportWaiting'>;
     readonly replica: Pick<Replica, 'state'>;

@@ -2,8 +2,8 @@
 import { ByteWriter } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
-import { type PinnedLists, type Reader, sizeOfResult } from '../../../model/kv/item-list.ts';
-import type { Revision } from '../../../model/kv/kv.ts';
+import { type Reader, sizeOfResult } from '../../../model/kv/item-list.ts';
+import type { PinnedLists, Revision } from '../../../model/kv/kv.ts';
 import type { StoreRefusal, StoreResponse, StoreResult } from '../../../model/kv/store-request.ts';
 import { type ForwardedResponse, isStateRefusal, writeResponse } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';

@@ -10,11 +10,8 @@ import { ESSENTIAL_TAGS, TAG_DRAINED, TAG_REMOVED } from '../../../model/gossip/
 import type { SerfEffect, SerfEvent, SerfInput, SerfOutcome } from '../../serf/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import { drop, notify, refusal, reply, warn } from '../effects.ts';
-import type { LivenessWatch } from '../health/liveness-watch.ts';
 import type { ClusterIdentity } from '../identity/cluster-identity.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from '../messages.ts';
-import type { Autopilot } from '../voters/autopilot.ts';
-import type { GracefulLeave } from '../voters/graceful-leave.ts';
 import { EndpointChanges } from './endpoint-changes.ts';
 import { MemberViews, type MemberViewsContext } from './member-views.ts';
 import type { NodeLocations } from './node-locations.ts';
@@ -34,11 +31,11 @@ type GossipContext = Pick<BaseContext, 'hasChanged' | 'nextRequestId' | 'serf'> 
   RemovedMembersContext &
   MemberViewsContext & {
     readonly clusterIdentity: Pick<ClusterIdentity, 'evaluateSoon'>;
-    readonly gracefulLeave: Pick<GracefulLeave, 'onLeftGossip'>;
-    readonly livenessWatch: Pick<LivenessWatch, 'refreshSoon'>;
+    readonly gracefulLeave: { onLeftGossip(effects: ClusterEffect[]): void };
+    readonly livenessWatch: { refreshSoon(): void };
     readonly locations: Pick<NodeLocations, 'onLeaving' | 'remember'>;
     readonly ownMember: {
-      readonly autopilot: Pick<Autopilot, 'evaluateSoon'>;
+      readonly autopilot: { evaluateSoon(now: MonotonicMs): void };
       readonly replica: { readonly isLeader: boolean };
       tags(): ReadonlyMap<string, string | undefined>;
     };

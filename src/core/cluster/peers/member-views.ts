@@ -9,11 +9,11 @@ import type { Member } from '../../../model/gossip/member.ts';
 import type { MemberView } from '../../../model/node/node-view.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { Gossip } from './gossip.ts';
 import type { Peers } from './peers.ts';
+import type { RemovedMembers } from './removed-members.ts';
 
 export interface MemberViewsContext extends Pick<BaseContext, 'serf'> {
-  readonly gossip: Pick<Gossip, 'removed'>;
+  readonly gossip: { readonly removed: RemovedMembers };
   readonly ownMember: {
     readonly replica: Pick<Replica, 'configuration'>;
   };

@@ -2,8 +2,11 @@
  * Indexes the peers. A change to one member costs a lookup and an array splice, so that a node can learn thousands of
  * members one by one. The lists are cached, and each is replaced when a change affects it.
  */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { MergeStatus } from '../../../model/cluster/merge-status.ts';
+import type { Endpoint } from '../../../model/endpoint.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
-import type { Peer } from './peers.ts';
+import type { NodeKind } from '../../../model/node/node-state.ts';
 
 export class PeerTable {
   /** The peers, keyed by both node ID and member ID. The keys cannot collide, because a member ID contains an `@`. */
@@ -86,4 +89,31 @@ export class PeerTable {
     }
     return low;
   }
+}
+
+/** A gossip member that runs funknode and has the same cluster name as this node. */
+export interface Peer {
+  readonly node: NodeId;
+  readonly member: MemberId;
+  readonly kind: NodeKind;
+  readonly clusterId: ClusterId | undefined;
+  /** The cluster that the peer's cluster has yielded to. */
+  readonly yieldsTo?: ClusterId | undefined;
+  readonly merge?: MergeStatus;
+  readonly raft: Endpoint;
+  readonly liveness: Endpoint | undefined;
+  readonly isAlive: boolean;
+  /** The time at which this node first saw the member. It does not change if the member fails and returns. */
+  readonly seenAt: MonotonicMs;
+  /** Whether the peer should not be the leader, because its disk is nearly full or it has a health problem. */
+  readonly isUnfit: boolean;
+  /** The highest log feature that the peer supports. */
+  readonly reads: number;
+  /** The leader priority that operators have given the peer. See {@link LEADER_PRIORITY_MAX}. */
+  readonly priority: number;
+  /** The minimum number of voters configured on the peer, or 0 if it is not set. */
+  readonly votersMin: number;
+  /** The largest quota that the peer has the memory for, if that is limited. */
+  readonly capacityBytes?: number | undefined;
+  readonly zone?: string | undefined;
 }

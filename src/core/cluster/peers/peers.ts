@@ -11,7 +11,7 @@ import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { isClusterId, isNodeId, isDataId, memberId, nodeIdOf } from '../../../model/ids.ts';
 import type { JoinName } from '../../../model/gossip/join-name.ts';
 import { isPresent, type Member } from '../../../model/gossip/member.ts';
-import { type MergeStatus, mergeStatusOf } from '../../../model/cluster/merge-status.ts';
+import { mergeStatusOf } from '../../../model/cluster/merge-status.ts';
 import type { NodeKind } from '../../../model/node/node-state.ts';
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../../model/shards/shard-settings.ts';
 import {
@@ -43,7 +43,7 @@ import { parseTaskSets } from '../../../model/workloads/task-sets.ts';
 import type { Deployment, NodeTraits } from '../../sharding/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterInput } from '../messages.ts';
-import { PeerTable } from './peer-table.ts';
+import { type Peer, PeerTable } from './peer-table.ts';
 
 /** The maximum number of discovered addresses to track that do not belong to a member yet. */
 const DISCOVERED_MAX = 256;
@@ -70,33 +70,6 @@ const ACCEPTED_JOIN_MS = 2_000;
 export const LEADER_PRIORITY_MAX = 100;
 /** The minimum interval between push/pulls that are triggered by a stale member table. */
 const COMPARE_MS = 1_000;
-
-/** A gossip member that runs funknode and has the same cluster name as this node. */
-export interface Peer {
-  readonly node: NodeId;
-  readonly member: MemberId;
-  readonly kind: NodeKind;
-  readonly clusterId: ClusterId | undefined;
-  /** The cluster that the peer's cluster has yielded to. */
-  readonly yieldsTo?: ClusterId | undefined;
-  readonly merge?: MergeStatus;
-  readonly raft: Endpoint;
-  readonly liveness: Endpoint | undefined;
-  readonly isAlive: boolean;
-  /** The time at which this node first saw the member. It does not change if the member fails and returns. */
-  readonly seenAt: MonotonicMs;
-  /** Whether the peer should not be the leader, because its disk is nearly full or it has a health problem. */
-  readonly isUnfit: boolean;
-  /** The highest log feature that the peer supports. */
-  readonly reads: number;
-  /** The leader priority that operators have given the peer. See {@link LEADER_PRIORITY_MAX}. */
-  readonly priority: number;
-  /** The minimum number of voters configured on the peer, or 0 if it is not set. */
-  readonly votersMin: number;
-  /** The largest quota that the peer has the memory for, if that is limited. */
-  readonly capacityBytes?: number | undefined;
-  readonly zone?: string | undefined;
-}
 
 /** The reason that joining through an address failed. */
 export interface JoinFailure {

@@ -25,7 +25,8 @@ import type { RaftOutcome } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peer, Peers } from '../peers/peers.ts';
+import type { Peer } from '../peers/peer-table.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { ConsensusEffect } from './consensus.ts';
 import type { NumberRecords } from './number-records.ts';
 import type { Replica } from './replica.ts';
@@ -41,7 +42,7 @@ interface Laggard {
   readonly condition: 'alive' | 'down' | 'unknown';
 }
 
-interface FeaturesContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'router'> {
+export interface FeaturesContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'router'> {
   readonly locations: { describe(node: NodeId): string };
   readonly ownMember: {
     readonly records: Pick<NumberRecords, 'read' | 'write'>;

@@ -8,7 +8,6 @@ import { type DataId, type LogIndex, type MemberId, memberId, type NodeId, type 
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Consensus } from './consensus.ts';
-import type { ReplicatedState } from './replicated-state.ts';
 
 /**
  * The name of a record:
@@ -47,12 +46,12 @@ export function recordMembers(name: RecordName): readonly MemberId[] {
   return MEMBERS[name];
 }
 
-interface NumberRecordsContext {
+export interface NumberRecordsContext {
   readonly ownMember: {
     readonly replica: {
       propose(items: readonly Uint8Array[], now: MonotonicMs, effects: ClusterEffect[]): void;
       readonly raft: Consensus | undefined;
-      readonly state: ReplicatedState;
+      readonly state: { readonly appliedIndex: LogIndex; isExcluded(member: MemberId): boolean };
     };
   };
 }

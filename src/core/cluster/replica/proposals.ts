@@ -15,7 +15,7 @@ interface Proposal {
   index: LogIndex | undefined;
 }
 
-interface ProposalsContext extends Pick<BaseContext, 'nextRequestId'> {
+export interface ProposalsContext extends Pick<BaseContext, 'nextRequestId'> {
   readonly ownMember: {
     readonly replica: Pick<Replica, 'state' | 'step'>;
   };

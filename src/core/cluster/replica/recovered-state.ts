@@ -11,7 +11,7 @@ import { NO_INDEX } from '../../../model/ids.ts';
 import type { Revision } from '../../../model/kv/kv.ts';
 import type { Configuration, LogId, RecoveredLog } from '../../../model/cluster/log.ts';
 import { type ImageInParts, PART_BYTES } from '../../../model/cluster/snapshot-parts.ts';
-import type { ShardHash } from '../../../model/shards/shard-map.ts';
+import type { ShardHash } from '../../../model/shards/shard-hash.ts';
 import { MapState, nextEpoch } from '../../sharding/sharding.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { decodeShardCommand } from '../../../wire/sharding/map-entry.ts';

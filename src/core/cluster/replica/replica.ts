@@ -13,7 +13,7 @@ import type { ClusterId, LogIndex, MemberId, NodeId, RequestId, Term } from '../
 import { NO_INDEX, NO_TERM, nodeIdOf } from '../../../model/ids.ts';
 import type { BacklogChange } from '../../../model/cluster/link-backlog.ts';
 import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../model/cluster/log.ts';
-import { leaderSilentMs } from '../../../model/cluster/timing.ts';
+import { leaderSilentMs, type Timing } from '../../../model/cluster/timing.ts';
 import { decodeKvBatch, type KvBatch } from '../../../wire/kv/batch.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import { decodeRaftMessage, encodeRaftMessage } from '../../../wire/raft/rpc.ts';
@@ -26,11 +26,8 @@ import type { Sharding } from '../../sharding/sharding.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { LinkBacklogs } from '../peers/link-backlogs.ts';
-import type { LeaseRelay } from '../shards/lease-relay.ts';
-import type { ClusterTiming } from '../timing/cluster-timing.ts';
 import { CatchUp } from './catch-up.ts';
 import type { Consensus, ConsensusEffect } from './consensus.ts';
-import type { Features } from './features.ts';
 import { entriesAfterApplied, isBulk, type FollowChoice, FollowClient, FollowServer } from './following.ts';
 import {
   type Applied,
@@ -58,7 +55,7 @@ export interface KnownLeader {
   readonly term: Term;
 }
 
-type ReplicaContext = Pick<
+export type ReplicaContext = Pick<
   BaseContext,
   'config' | 'hasChanged' | 'hasOnlyStoreTraffic' | 'nextRequestId' | 'random' | 'router' | 'timing'
 > &
@@ -72,7 +69,11 @@ type ReplicaContext = Pick<
       ): void;
     };
     readonly ownMember: {
-      readonly features: Pick<Features, 'isWithheld' | 'mayFollow' | 'reads'>;
+      readonly features: {
+        readonly reads: number;
+        isWithheld(effect: ConsensusEffect): boolean;
+        mayFollow(member: MemberId, reads: number, effects: ClusterEffect[]): boolean;
+      };
       readonly kv: {
         wantedResults(entry: Entry): WantedResults;
       };
@@ -82,11 +83,14 @@ type ReplicaContext = Pick<
       onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): void;
       onSnapshot(index: LogIndex, shardImage: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void;
       readonly shardingDriver: {
-        readonly relay: Pick<LeaseRelay, 'onPoll'>;
+        readonly relay: { onPoll(poller: MemberId): 'deferred' | 'routine' | undefined };
         renewThrough(voter: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void;
         readonly sharding: Sharding;
       };
-      readonly timing: Pick<ClusterTiming, 'adopt' | 'raftInput'>;
+      readonly timing: {
+        readonly raftInput: Extract<RaftInput, { kind: 'timing' }>;
+        adopt(now: MonotonicMs, effects: ClusterEffect[], created?: { readonly timing?: Timing }): void;
+      };
     };
   };
 

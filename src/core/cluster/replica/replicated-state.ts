@@ -9,6 +9,7 @@ import { crc32c } from '../../../base/crc32c.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import { IncomingBytes } from '../../../base/incoming-bytes.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
+import type { ShardHash } from '../../../model/shards/shard-hash.ts';
 import { type CapturedKv, type EntryFacts, Kv, readKv, type RestoredKv, type WantedResults } from '../../kv/kv.ts';
 import { featureNumber } from '../../../model/cluster/features.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from '../../../model/ids.ts';
@@ -18,7 +19,6 @@ import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../
 import { EMPTY_CONFIGURATION } from '../../../model/cluster/log.ts';
 import type { Pause } from '../../../model/cluster/pause.ts';
 import { PERMIT_HOLDER_BYTES_MAX, type RestartPermit } from '../../../model/cluster/restart-permit.ts';
-import type { ShardHash } from '../../../model/shards/shard-map.ts';
 import type { AppliedTiming, Timing } from '../../../model/cluster/timing.ts';
 import type { Command } from '../../../wire/command/command.ts';
 import { decodeCommand, readFeature, writeFeature } from '../../../wire/command/command.ts';

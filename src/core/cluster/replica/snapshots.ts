@@ -9,18 +9,22 @@ import type { SnapshotMeta } from '../../../model/cluster/log.ts';
 import { PART_BYTES, WHOLE_PARTS_MAX } from '../../../model/cluster/snapshot-parts.ts';
 import { KV_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
+import type { EtcdLog } from '../../etcd-backend/etcd-backend.ts';
+import type { RaftInput } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { LinkBacklogs } from '../peers/link-backlogs.ts';
+import type { CatchUp } from './catch-up.ts';
+import type { Consensus } from './consensus.ts';
 import { ImageStream } from './image-stream.ts';
 import { LongWork } from './long-work.ts';
-import type { Replica } from './replica.ts';
-import { type OpenImage, type ReadImage, readImage } from './replicated-state.ts';
+import { type OpenImage, type ReadImage, readImage, type ReplicatedState } from './replicated-state.ts';
 import { SnapshotDrafts, type SnapshotDraftsContext } from './snapshot-drafts.ts';
 import { DEFAULT_SNAPSHOT_POLICY, SnapshotSchedule } from './snapshot-schedule.ts';
 import { close, type Outgoing, SnapshotSender, type TransferEvent } from './snapshot-sender.ts';
 import { isPlausible, type SnapshotChunk, SnapshotReceiver } from './snapshot-transfer.ts';
-import type { Continuation } from './store-backlog.ts';
+import type { Continuation, StoreBacklog } from './store-backlog.ts';
 import { unreadableSnapshot } from './unreadable-state.ts';
 
 /** After a large transfer, the entries that follow it are kept for as long as it took, and at least this long. */
@@ -49,9 +53,28 @@ type Receiver = Pick<Outgoing, 'to' | 'forRaft' | 'term'>;
 
 export type SnapshotsContext = Pick<BaseContext, 'config' | 'random' | 'router'> & SnapshotDraftsContext;
 
+/** The replica whose state the snapshots save, send and replace. */
+interface SnapshotReplica {
+  readonly state: ReplicatedState;
+  readonly backlog: StoreBacklog;
+  readonly catchUp: CatchUp;
+  readonly links: LinkBacklogs;
+  readonly raft: Consensus | undefined;
+  readonly sharedLog: EtcdLog | undefined;
+  readonly hasVoters: boolean;
+  readonly isLeader: boolean;
+  stopReason: string | undefined;
+  messagesDropped: number;
+  step(input: RaftInput, now: MonotonicMs, effects: ClusterEffect[]): void;
+  image(): { readonly meta: SnapshotMeta; readonly steps: Steps<Uint8Array> } | undefined;
+  openImage(): { readonly meta: SnapshotMeta; readonly steps: Steps<OpenImage> } | undefined;
+  onFollowedState(meta: SnapshotMeta, image: ReadImage | DecodeError, now: MonotonicMs, effects: ClusterEffect[]): void;
+  onSnapshotFollowed(follower: MemberId, index: LogIndex, now: MonotonicMs): void;
+}
+
 export class Snapshots {
   readonly #context: SnapshotsContext;
-  readonly #replica: Replica;
+  readonly #replica: SnapshotReplica;
   readonly #schedule: SnapshotSchedule;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver = new SnapshotReceiver();
@@ -79,7 +102,7 @@ export class Snapshots {
   /** The index of the last entry that came from the log, rather than from a followed voter. */
   #committedIndex: LogIndex = NO_INDEX;
 
-  constructor(context: SnapshotsContext, replica: Replica) {
+  constructor(context: SnapshotsContext, replica: SnapshotReplica) {
     this.#context = context;
     this.#replica = replica;
     this.#sender = new SnapshotSender(replica.links);

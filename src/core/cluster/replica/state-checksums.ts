@@ -3,12 +3,13 @@
  * entry. A member whose digest differs from the majority of the voters has a memory, disk or software fault, and must
  * stop before it serves wrong data (raft.md 13; I-5). etcd's corruption check works the same way.
  */
+import type { Configuration } from '../../../model/cluster/log.ts';
 import { type LogIndex, type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Replica } from './replica.ts';
+import type { ReplicatedState } from './replicated-state.ts';
 
 /** The number of log entries between digests. */
 const DIGEST_ENTRIES = 64;
@@ -94,16 +95,24 @@ export type StateChecksumsContext = Pick<BaseContext, 'config' | 'router'> & {
   readonly locations: { describe(node: NodeId): string };
 };
 
+interface CheckedReplica {
+  readonly self: MemberId | undefined;
+  readonly raftLeader: MemberId | undefined;
+  readonly followed: MemberId | undefined;
+  readonly configuration: Configuration;
+  readonly state: ReplicatedState;
+}
+
 /** Sends digests to the leader, which compares them and distributes the verdicts. */
 export class ChecksumExchange {
   readonly #context: StateChecksumsContext;
-  readonly #replica: Replica;
+  readonly #replica: CheckedReplica;
   readonly #entriesPerDigest: number;
   readonly #digests: StateChecksums = new StateChecksums();
   /** This node's own digests. */
   readonly #own: Map<LogIndex, number> = new Map();
 
-  constructor(context: StateChecksumsContext, replica: Replica) {
+  constructor(context: StateChecksumsContext, replica: CheckedReplica) {
     this.#context = context;
     this.#replica = replica;
     this.#entriesPerDigest = context.config.snapshots?.digests ?? DIGEST_ENTRIES;

@@ -29,7 +29,7 @@ const PROPOSE_RETRY_MS = 1_000;
 /** No cluster issues higher tokens. Following a faulty claim beyond them could overflow the counters. */
 const { index: EPOCH_MAX, revision: REVISION_MAX } = floorsAt(FLOOR_TIME_MAX_MS);
 
-interface TokenLiftContext extends Pick<BaseContext, 'random'> {
+export interface TokenLiftContext extends Pick<BaseContext, 'random'> {
   readonly clusterIdentity: Pick<ClusterIdentity, 'yieldedTokens'>;
   readonly ownMember: {
     readonly features: Pick<Features, 'enable'>;

@@ -1,12 +1,13 @@
 /** Publishes the cluster's shard hash with its map, and warns about shard options that cannot be met. */
 import { resizeLimitText } from '../../../model/shards/shard-count-warning.ts';
-import { SHARD_COUNT_MAX, type ShardMap } from '../../../model/shards/shard-map.ts';
+import { SHARD_COUNT_MAX } from '../../../model/shards/shard-functions.ts';
+import type { ShardMap } from '../../../model/shards/shard-map.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { ReplicatedState } from '../replica/replicated-state.ts';
 
-interface ClusterHashContext extends Pick<BaseContext, 'config'> {
+export interface ClusterHashContext extends Pick<BaseContext, 'config'> {
   readonly ownMember: { readonly replica: { readonly state: ReplicatedState } };
 }
 

@@ -22,7 +22,7 @@ import type { ShardingDriver } from './sharding-driver.ts';
 
 type LoadMessage = Extract<PeerMessage, { kind: 'load' }>;
 
-interface LoadReportsContext extends Pick<BaseContext, 'config' | 'router'> {
+export interface LoadReportsContext extends Pick<BaseContext, 'config' | 'router'> {
   readonly ownMember: {
     readonly replica: Pick<Replica, 'followed' | 'isInGroup' | 'isLeader' | 'raft'>;
     readonly self: MemberId;

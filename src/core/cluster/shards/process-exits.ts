@@ -9,7 +9,8 @@ import { EXIT_CONNECTIONS_MAX, encodeLeaseMessage, type LeaseExit } from '../../
 import type { ShardingInput } from '../../sharding/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
-import type { Peer, Peers } from '../peers/peers.ts';
+import type { Peer } from '../peers/peer-table.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 
 /** This exceeds the number of every transfer that the leader may have canceled. */

@@ -9,18 +9,12 @@ import { nodeIdOf } from '../../../model/ids.ts';
 import type { PeerResponse } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { NodeStateTracker } from '../health/node-state-tracker.ts';
-import type { NodeStateInput } from '../health/node-state.ts';
+import type { NodeStateInput, ShardHold } from '../health/node-state.ts';
 import { isLeftOut } from '../health/waiting.ts';
 import type { ClusterEffect } from '../messages.ts';
 
 /** The interval between queries from a waiting node. */
 const QUERY_INTERVAL_MS = 5_000;
-
-export interface ShardHold {
-  /** The number of recent failures. */
-  readonly deaths: number;
-  readonly until: MonotonicMs;
-}
 
 interface ShardHoldsContext extends Pick<BaseContext, 'config' | 'router'> {
   readonly nodeState: Pick<NodeStateTracker, 'leader'>;

@@ -28,7 +28,6 @@ import type {
 import type { Sharding } from '../../sharding/sharding.ts';
 import type { BaseContext } from '../base-context.ts';
 import { drop, notify, warn } from '../effects.ts';
-import type { LivenessWatch } from '../health/liveness-watch.ts';
 import type { StartCheck } from '../identity/start-check.ts';
 import type { KvService } from '../kv/kv-service.ts';
 import type { KvWatches } from '../kv/kv-watches.ts';
@@ -66,12 +65,12 @@ interface LastInputs {
   isReady: boolean;
 }
 
-type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router'> &
+export type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router'> &
   ShardStateTransferContext &
   ProcessExitsContext &
   LeaseRelayContext & {
     readonly gossip: Pick<Gossip, 'publishUrgently'>;
-    readonly livenessWatch: Pick<LivenessWatch, 'onRenewal'>;
+    readonly livenessWatch: { onRenewal(member: MemberId, now: MonotonicMs): void };
     readonly locations: { describe(node: NodeId): string };
     readonly ownMember: {
       readonly features: Pick<Features, 'enable' | 'needed'>;

@@ -22,7 +22,7 @@ import type { ClusterEffect } from '../messages.ts';
 import type { NumberRecords } from '../replica/number-records.ts';
 import type { Replica } from '../replica/replica.ts';
 
-interface ClusterTimingContext extends Pick<BaseContext, 'config'> {
+export interface ClusterTimingContext extends Pick<BaseContext, 'config'> {
   readonly ownMember: {
     readonly records: Pick<NumberRecords, 'read'>;
     readonly replica: Pick<Replica, 'pace' | 'state' | 'step'>;

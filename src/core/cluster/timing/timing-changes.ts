@@ -21,7 +21,6 @@ import { DEFAULT_TIMING } from '../../../model/cluster/timing-steps.ts';
 import { leaderLeaseMs } from '../../raft/config.ts';
 import type { BaseContext } from '../base-context.ts';
 import { type Done, refusal, warn } from '../effects.ts';
-import type { ClusterJoin } from '../identity/cluster-join.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { Features } from '../replica/features.ts';
@@ -52,8 +51,8 @@ const NO_ELECTIONS =
   'this cluster stores its log in etcd, so it has no heartbeat interval or election timeout: ' +
   'only the lease can be changed';
 
-interface TimingChangesContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'wallMs'> {
-  readonly clusterJoin: Pick<ClusterJoin, 'createdMs'>;
+export interface TimingChangesContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'wallMs'> {
+  readonly clusterJoin: { readonly createdMs: number | undefined };
   readonly ownMember: {
     readonly features: Pick<Features, 'enable'>;
     readonly proposals: Pick<Proposals, 'submit'>;

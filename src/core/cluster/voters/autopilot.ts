@@ -13,7 +13,8 @@ import type { BaseContext } from '../base-context.ts';
 import { type Done, notify, refusal, warn } from '../effects.ts';
 import type { ClusterCreation } from '../identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from '../messages.ts';
-import type { Peer, Peers } from '../peers/peers.ts';
+import type { Peer } from '../peers/peer-table.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { Features } from '../replica/features.ts';
 import type { NumberRecords } from '../replica/number-records.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -21,8 +22,8 @@ import type { ShardingDriver } from '../shards/sharding-driver.ts';
 import type { ClusterTiming } from '../timing/cluster-timing.ts';
 import { type AutopilotInput, nextChange, type Presence, successor } from './autopilot-plan.ts';
 import type { ClusterSize } from './cluster-size.ts';
-import type { GracefulLeave } from './graceful-leave.ts';
 import { LearnerWatch } from './learner-watch.ts';
+import type { LeavePhase } from './leave-steps.ts';
 import type { Pauses } from './pauses.ts';
 import { SmallNodes, type SmallNodesContext } from './small-nodes.ts';
 import { SpareSearch } from './spare-search.ts';
@@ -52,10 +53,10 @@ type PendingRequest =
       readonly done: Done;
     };
 
-type AutopilotContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'serf' | 'wallMs'> &
+export type AutopilotContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'serf' | 'wallMs'> &
   SmallNodesContext & {
     readonly clusterCreation: Pick<ClusterCreation, 'initialNodes'>;
-    readonly gracefulLeave: Pick<GracefulLeave, 'phase'>;
+    readonly gracefulLeave: { readonly phase: LeavePhase | undefined };
     readonly ownMember: {
       readonly features: Pick<Features, 'isLockedOut' | 'problemOf' | 'updateRecord'>;
       readonly pauses: Pick<Pauses, 'active' | 'votersKept'>;

@@ -7,12 +7,13 @@ import { isLoopback } from '../../../model/endpoint.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peer, Peers } from '../peers/peers.ts';
+import type { Peer } from '../peers/peer-table.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { NumberRecords } from '../replica/number-records.ts';
 import type { Replica } from '../replica/replica.ts';
 import { SCALED_IN_VOTERS_MIN } from './autopilot-plan.ts';
 
-interface ClusterSizeContext extends Pick<BaseContext, 'config'> {
+export interface ClusterSizeContext extends Pick<BaseContext, 'config'> {
   readonly ownMember: {
     readonly records: Pick<NumberRecords, 'read' | 'write'>;
     readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'state'>;

@@ -24,7 +24,7 @@ import type { ShardingDriver } from '../shards/sharding-driver.ts';
 
 const VOTERS_MIN = 3;
 
-interface PausesContext extends Pick<BaseContext, 'wallMs'> {
+export interface PausesContext extends Pick<BaseContext, 'wallMs'> {
   readonly ownMember: {
     readonly features: Pick<Features, 'enable'>;
     readonly proposals: Pick<Proposals, 'submit'>;

@@ -46,7 +46,7 @@ interface SeenPermit {
   readonly voters: readonly NodeId[];
 }
 
-interface RestartPermitsContext {
+export interface RestartPermitsContext {
   readonly ownMember: {
     readonly autopilot: Pick<Autopilot, 'unsettled'>;
     readonly replica: Pick<Replica, 'isLeader' | 'propose' | 'raft' | 'state'>;

@@ -4,7 +4,8 @@ import type { MemberId, NodeId } from '../../../model/ids.ts';
 import { warn } from '../effects.ts';
 import type { KvService } from '../kv/kv-service.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peer, Peers } from '../peers/peers.ts';
+import type { Peer } from '../peers/peer-table.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 
 export interface SmallNodesContext {

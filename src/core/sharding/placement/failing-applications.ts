@@ -7,18 +7,11 @@ import type { NodeId } from '../../../model/ids.ts';
 import type { Owner } from '../../../model/shards/shard-map.ts';
 import type { Candidates } from '../leases/grants.ts';
 import { keyOf } from '../leases/holders.ts';
+import type { FailingApplications } from '../messages.ts';
 import type { NodeTraits } from './targets.ts';
 
 /** Applications that failed together recover one at a time, so the slowest ones keep their shards for this long. */
 const RECOVERY_MS = 30_000;
-
-/** Describes a situation in which most applications are failing, so that their shards stay in place. */
-export interface FailingApplications {
-  /** The number of applications that are failing or have started to fail. */
-  readonly failing: number;
-  /** The number of nodes that can take shards. */
-  readonly of: number;
-}
 
 export class ApplicationHealth {
   #sparedUntil: number = Number.NEGATIVE_INFINITY;

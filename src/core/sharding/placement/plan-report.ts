@@ -3,14 +3,8 @@
  * number of moves (docs/internals/ownership.md section 10).
  */
 import type { LogIndex, NodeId } from '../../../model/ids.ts';
-import {
-  NO_STANDBY,
-  type Owner,
-  SHARD_COUNT_MAX,
-  sharedShards,
-  type ShardMap,
-  slotCount,
-} from '../../../model/shards/shard-map.ts';
+import { SHARD_COUNT_MAX } from '../../../model/shards/shard-functions.ts';
+import { NO_STANDBY, type Owner, type ShardMap, sharedShards, slotCount } from '../../../model/shards/shard-map.ts';
 import {
   type MoveReason,
   PLAN_EXAMPLES_MAX,

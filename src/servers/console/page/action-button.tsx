@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ManagementPermission } from '../../../model/security/access.ts';
-import type { Action } from '../view/actions.ts';
+import type { Action } from '../view/action.ts';
 import { countText } from '../view/times.ts';
 import { usePolled } from './use-polled.ts';
 import { callNode, NoResponseError } from './calls.ts';

@@ -1,7 +1,7 @@
 /** The security view, which shows the user's permissions, the valid tokens and the audit log. */
 import type { JSX } from 'preact';
-import type { Action } from '../view/actions.ts';
 import { formatDuration } from '../../../model/text/durations.ts';
+import type { Action } from '../view/action.ts';
 import { formatExpiry } from '../view/times.ts';
 import { ActionCell, useHasPermission } from './action-button.tsx';
 import { usePolled } from './use-polled.ts';

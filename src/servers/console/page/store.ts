@@ -1,6 +1,6 @@
 /** The page's state store, which holds the current cluster state and its history. */
 import { TAG_FEATURES, TAG_OWN_HTTP } from '../../../model/gossip/tags.ts';
-import type { Action } from '../view/actions.ts';
+import type { Action } from '../view/action.ts';
 import { type TimelineEvent, timelineEventsBetween } from '../view/timeline-events.ts';
 import type { StateSpan } from '../view/events.ts';
 import type { ClusterStateMessage } from '../view/messages.ts';

@@ -5,7 +5,7 @@ import type { TaskInfo__Output as Task } from '../../../gen/funk/v1/TaskInfo.ts'
 import type { TaskSetSummary__Output as TaskSet } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TaskSetsResponse__Output as TaskSets } from '../../../gen/funk/v1/TaskSetsResponse.ts';
 import type { TasksResponse__Output as Tasks } from '../../../gen/funk/v1/TasksResponse.ts';
-import type { Action } from '../view/actions.ts';
+import type { Action } from '../view/action.ts';
 import { PAGE_ROWS } from '../view/lists.ts';
 import { taskAction, type TaskValue } from '../view/task-actions.ts';
 import { countText } from '../view/times.ts';

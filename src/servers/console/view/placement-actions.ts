@@ -1,5 +1,5 @@
 /** The operator actions for cluster-wide shard placement and for releasing locks. */
-import type { Action } from './actions.ts';
+import type { Action } from './action.ts';
 import type { SettingsPart } from './messages.ts';
 import type { ReportedWaiter } from './lock-resources.ts';
 import { countText } from './times.ts';

@@ -1,6 +1,6 @@
 /** The actions of the console's Tasks view. */
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
-import type { Action } from './actions.ts';
+import type { Action } from './action.ts';
 
 const ACTIONS = {
   Restart: ['restart', 'RestartTask', 'Aborts the run of {task}, and starts the next one when it has returned.'],

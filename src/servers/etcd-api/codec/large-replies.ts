@@ -2,8 +2,15 @@
 import type { Steps } from '../../../base/steps.ts';
 import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
 import type { LargeReply } from '../../../io/grpc/large-reply.ts';
-import { idsOf, keysOf, type PinnedLists, pairsOf, type Reader, sizeOfResult } from '../../../model/kv/item-list.ts';
-import { type KeyValue, type KvResult, type LeaseId, NO_LEASE, type Revision } from '../../../model/kv/kv.ts';
+import { idsOf, keysOf, pairsOf, type Reader, sizeOfResult } from '../../../model/kv/item-list.ts';
+import {
+  type KeyValue,
+  type KvResult,
+  type LeaseId,
+  NO_LEASE,
+  type PinnedLists,
+  type Revision,
+} from '../../../model/kv/kv.ts';
 import type { StoreResult } from '../../../model/kv/store-request.ts';
 import {
   delimitedSize,

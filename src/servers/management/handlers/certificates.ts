@@ -31,7 +31,8 @@ import type { NodeView } from '../../../model/node/node-view.ts';
 import { removedText } from '../../../model/cluster/removal.ts';
 import { TAG_ROLE } from '../../../model/gossip/tags.ts';
 import { atLeader } from '../leader-forwarder.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 import { revokeTokensOfOtherCAs } from './tokens.ts';
 
 const METHOD = `${SECURITY_SERVICE}/IssueCertificate`;

@@ -31,8 +31,9 @@ import {
 } from '../clusterfunk-messages.ts';
 import { lookUpEndpoints } from '../endpoint-directory.ts';
 import { atLeader } from '../leader-forwarder.ts';
-import { type HandlerContext, reportIfUnexpected, type UnaryCall } from '../rpc.ts';
+import { type HandlerContext, reportIfUnexpected } from '../rpc.ts';
 import { SharedResponses } from '../shared-responses.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 const FOUND: SharedResponses<EndpointResponse> = new SharedResponses(({ members }) => [members]);
 const LISTED: SharedResponses<ListEndpointResponse> = new SharedResponses(({ members }) => [members]);

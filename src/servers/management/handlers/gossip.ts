@@ -18,7 +18,8 @@ import type { SendEventRequest__Output } from '../../../gen/funk/v1/SendEventReq
 import type { SendEventResponse } from '../../../gen/funk/v1/SendEventResponse.ts';
 import type { KeyOperation, QueryParameters } from '../../../model/gossip/gossip-request.ts';
 import { requireAddresses } from '../arguments.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 /** Implements funk.v1 Join, which makes this node join gossip at the given addresses. */
 export async function join(context: HandlerContext, call: UnaryCall<JoinRequest__Output>): Promise<JoinResponse> {

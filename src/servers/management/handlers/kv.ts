@@ -19,7 +19,8 @@ import { remainingMsUntil } from '../../../io/deadlines.ts';
 import { isLargeResult } from '../../../model/kv/item-list.ts';
 import { callKv } from '../guarded-kv.ts';
 import { largeResponse } from '../large-responses.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 /** Implements funk.v1 Range, which reads the keys in a range. */
 export async function range(

@@ -22,7 +22,8 @@ import { encodeBackup } from '../../../wire/raft/backup-file.ts';
 import { requireNodeId } from '../arguments.ts';
 import { requireOperational } from '../clusterfunk-messages.ts';
 import { atLeader, atNode } from '../leader-forwarder.ts';
-import type { HandlerContext, UnaryCall, UnaryHandler } from '../rpc.ts';
+import type { HandlerContext, UnaryHandler } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 import { orRefusal } from './clusterfunk.ts';
 
 // Implements AddNode and RemoveNode for both funk.v1 and managepb. AddNode makes a member a voter. RemoveNode removes a

@@ -25,7 +25,8 @@ import type { NodeId } from '../../../model/ids.ts';
 import type { NodeView } from '../../../model/node/node-view.ts';
 import { atLeader, atNode } from '../leader-forwarder.ts';
 import { timingMessage } from '../node-messages.ts';
-import type { HandlerContext, UnaryCall, UnaryHandler } from '../rpc.ts';
+import type { HandlerContext, UnaryHandler } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 /** Implements funk.v1 ReadEvents, which returns this node's event history. */
 export async function readEvents(

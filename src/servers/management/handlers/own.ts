@@ -5,6 +5,7 @@ import { BusyError } from '../../../api/kv/kv-errors.ts';
 import { CallerGoneError, InvalidRequestError } from '../../../api/management/errors.ts';
 import type { OwnRequest__Output } from '../../../gen/funk/v1/OwnRequest.ts';
 import type { OwnResponse } from '../../../gen/funk/v1/OwnResponse.ts';
+import type { ApplicationListener, ApplicationStream } from '../application-stream.ts';
 import { whileAllowed } from '../method-permissions.ts';
 import { callerOf, failStream, type HandlerContext, streamLimit } from '../rpc.ts';
 import type { StreamRegistry } from '../stream-registry.ts';
@@ -16,26 +17,6 @@ const MESSAGES_PER_SECOND = 1_000;
 const ITEMS_PER_MESSAGE = 512;
 /** The number of responses that may wait for an application that does not read them. */
 const UNREAD_MAX = 1_000;
-
-/** The node's end of a stream. */
-export interface ApplicationStream {
-  /** The application's address. */
-  readonly peer: string;
-  /** `onSent` is called when the response has been written to the connection. */
-  send(response: OwnResponse, onSent?: () => void): void;
-  /** Ends the stream, with OK if there is no error. */
-  end(error?: Error): void;
-}
-
-export interface ApplicationListener {
-  /** Returns true if the node had asked for the message. Throws an error that ends the stream if it is invalid. */
-  onMessage(request: OwnRequest__Output): boolean;
-  /** Called once when the stream has ended, whichever side has ended it. */
-  onEnd(error: Error | undefined): void;
-}
-
-/** Attaches an application to the node, or throws the reason why it cannot. */
-export type AttachApplication = (stream: ApplicationStream) => ApplicationListener;
 
 export function own(
   context: HandlerContext,

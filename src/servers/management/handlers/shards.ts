@@ -20,17 +20,19 @@ import type { ReportLoadResponse } from '../../../gen/funk/v1/ReportLoadResponse
 import type { ShardId } from '../../../model/ids.ts';
 import type { NodeView } from '../../../model/node/node-view.ts';
 import { shardCountWarning } from '../../../model/shards/shard-count-warning.ts';
+import { SHARD_COUNT_MAX } from '../../../model/shards/shard-functions.ts';
 import { hashOf, parseIntegerKey, type ShardKey, shardIn } from '../../../model/shards/shard-hash.ts';
 import { LOAD_MAX, type ShardLoad } from '../../../model/shards/shard-load.ts';
-import { SHARD_COUNT_MAX, slotOf } from '../../../model/shards/shard-map.ts';
+import { slotOf } from '../../../model/shards/shard-map.ts';
 import { explainNoMap } from '../../../model/text/no-map-text.ts';
 import { encodeShardDistribution } from '../../../wire/sharding/clusterfunk-map.ts';
 import { requireNodeId } from '../arguments.ts';
 import { atLeader } from '../leader-forwarder.ts';
 import { shardMapMessage } from '../node-messages.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
 import { parseSettingsChange, planMessage, ruleWarnings, settingsMessage } from '../shard-messages.ts';
 import { AGES_VALID_MS, SharedResponses } from '../shared-responses.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 /**
  * Implements funk.v1 Owns, which returns whether this node holds the lease for a shard at this instant, according to

@@ -14,7 +14,7 @@ import { observedProblems } from '../../../model/health/verdict.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { lookUpEndpoints } from '../endpoint-directory.ts';
 import { memberMessages, statusMessage } from '../node-messages.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
 import { AGES_VALID_MS, SharedResponses, withOwnFields } from '../shared-responses.ts';
 import type { Status } from '../../../gen/funk/v1/Status.ts';
 import type { NodeView } from '../../../model/node/node-view.ts';
@@ -27,6 +27,7 @@ import {
 } from '../../../base/pattern.ts';
 import type { Member } from '../../../gen/funk/v1/Member.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 /** A status has the node's clock, so it is shared only briefly. */
 const STATUS_VALID_MS = 10;

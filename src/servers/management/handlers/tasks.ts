@@ -31,7 +31,7 @@ import type { NodeId } from '../../../model/ids.ts';
 import type { Refusal } from '../../../model/security/access.ts';
 import { TASK_JSON_BYTES_MAX } from '../../../model/workloads/task-requests.ts';
 import { TASK_SETS_MAX } from '../../../model/workloads/task-sets.ts';
-import type { HandlerContext, UnaryCall, UnaryHandler } from '../rpc.ts';
+import type { HandlerContext, UnaryHandler } from '../rpc.ts';
 import {
   callApplication,
   PROCESS_TIMEOUT_MS,
@@ -40,6 +40,7 @@ import {
   readProcesses,
 } from '../tasks/process-pages.ts';
 import { kvOf, rangeOf, SetReader } from '../tasks/set-reader.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 type Call = UnaryCall<TasksRequest__Output>;
 type Handler<Response> = UnaryHandler<TasksRequest__Output, Response>;

@@ -18,7 +18,8 @@ import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
 import type { AccessToken, AuthView } from '../../../model/security/auth.ts';
 import type { NodeKind } from '../../../model/node/node-state.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 import { addUser, grantRoles } from './users.ts';
 
 const HOUR_MS = 3_600_000;

@@ -21,7 +21,8 @@ import type { KeyRange } from '../../../model/kv/kv.ts';
 import { prefixRange } from '../../../model/kv/prefix-range.ts';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 import { AUTH_ERRORS } from '../../../wire/kv/auth-errors.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 /**
  * Implements funk.v1 WhoAmI, which returns the user or node that the caller is authenticated as, how it was

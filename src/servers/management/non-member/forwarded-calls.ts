@@ -12,7 +12,7 @@ import { whenBudgetAllows } from '../../../io/pacing/job-queues.ts';
 import type { Caller } from '../../../model/security/access.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { toForwardingError } from '../leader-forwarder.ts';
-import type { UnaryCall } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 import type { Upstream, UpstreamNode } from './upstream.ts';
 import { abortable } from '../../../api/abortable.ts';
 

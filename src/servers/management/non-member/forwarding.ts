@@ -9,18 +9,11 @@ import { whenBudgetAllows } from '../../../io/pacing/job-queues.ts';
 import { settledWithin } from '../../../io/with-timeout.ts';
 import type { Caller } from '../../../model/security/access.ts';
 import { orRefusal } from '../handlers/clusterfunk.ts';
-import {
-  callerOf,
-  failStream,
-  type HandlerContext,
-  streaming,
-  streamLimit,
-  type UnaryCall,
-  type UnaryHandler,
-} from '../rpc.ts';
+import { callerOf, failStream, type HandlerContext, streaming, streamLimit, type UnaryHandler } from '../rpc.ts';
 import { StoppedError } from '../../../api/handle-errors.ts';
 import type { Handlers } from '../services.ts';
 import type { StreamRegistry } from '../stream-registry.ts';
+import type { UnaryCall } from '../unary-call.ts';
 import { FollowedView } from './followed-view.ts';
 import { type Definition, forwardStream, forwardUnary } from './forwarded-calls.ts';
 import { MERGES } from './merged-responses.ts';

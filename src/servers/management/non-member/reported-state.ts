@@ -20,7 +20,8 @@ import {
 import { EMPTY_CONFIGURATION } from '../../../model/cluster/log.ts';
 import { selectorId } from '../../../model/shards/node-selector.ts';
 import type { MemberView, NodeView, Waiting } from '../../../model/node/node-view.ts';
-import type { ShardHash, ShardMap } from '../../../model/shards/shard-map.ts';
+import type { ShardHash } from '../../../model/shards/shard-hash.ts';
+import type { ShardMap } from '../../../model/shards/shard-map.ts';
 import type { ShardRule, ShardSettings } from '../../../model/shards/shard-settings.ts';
 import type { TimingCause } from '../../../model/cluster/timing.ts';
 import { decodeMap } from '../../../wire/sharding/map-image.ts';

@@ -7,7 +7,8 @@ import type { TasksRequest } from '../../../gen/funk/v1/TasksRequest.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { TASK_LIST_MAX, type TaskPage, type TaskRequest } from '../../../model/workloads/task-requests.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 /** An application has less time than its node, so that the node can report a blocked event loop. */
 const APPLICATION_TIMEOUT_MS = 1_500;

@@ -9,7 +9,8 @@ import type { TaskInfo__Output } from '../../../gen/funk/v1/TaskInfo.ts';
 import type { TaskSetSummary__Output } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TasksRequest } from '../../../gen/funk/v1/TasksRequest.ts';
 import { TASK_LIST_MAX } from '../../../model/workloads/task-requests.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 import { NO_VALUES, pageLimit, type ProcessPage, type QueryKind, readProcesses } from './process-pages.ts';
 
 /** A call starts no further page after this long, which leaves it time for one that times out. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { LivenessWatch } from '../../../../src/core/cluster/health/liveness-watch.ts';
-import type { Peer } from '../../../../src/core/cluster/peers/peers.ts';
+import type { Peer } from '../../../../src/core/cluster/peers/peer-table.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../../../../src/core/liveness/config.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../../src/model/ids.ts';
 import { fakeContext, stub } from '../fake-context.ts';

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { randomBelow, SeededRandom } from '../../../../src/base/random.ts';
-import { PeerTable } from '../../../../src/core/cluster/peers/peer-table.ts';
-import type { Peer } from '../../../../src/core/cluster/peers/peers.ts';
+import { type Peer, PeerTable } from '../../../../src/core/cluster/peers/peer-table.ts';
 
 describe('the peer table', () => {
   it('matches a table that is rebuilt after every change', () => {

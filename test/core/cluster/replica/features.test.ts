@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import type { DecodeError } from '../../../../src/base/errors.ts';
 import { logOfNewCluster } from '../../../../src/core/cluster/identity/cluster-creation.ts';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
-import type { Peer } from '../../../../src/core/cluster/peers/peers.ts';
+import type { Peer } from '../../../../src/core/cluster/peers/peer-table.ts';
 import { recordMembers } from '../../../../src/core/cluster/replica/number-records.ts';
 import { forcedState } from '../../../../src/core/cluster/replica/recovered-state.ts';
 import { Features } from '../../../../src/core/cluster/replica/features.ts';

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
-import { type Action, actionsFor, weightAction } from '../../../../src/servers/console/view/actions.ts';
+import type { Action } from '../../../../src/servers/console/view/action.ts';
+import { actionsFor, weightAction } from '../../../../src/servers/console/view/actions.ts';
 import { toMemberRows } from '../../../../src/servers/console/view/member-rows.ts';
 import {
   defaultWeightAction,
