@@ -155,7 +155,9 @@ function leaderOf({ nodes }: ClusterReading): string {
 }
 
 function votersLine(facts: ClusterFacts): Line {
-  const [name, voters, value] = ['voters', votersOf(facts), spareVoters(facts)];
+  const name = 'voters';
+  const voters = votersOf(facts);
+  const value = spareVoters(facts);
   if (facts.leader === '')
     return { name, text: 'no node knows a leader', isUnknown: true, ...(voters.length > 0 && { value }) };
   if (voters.length === 0) return { name, text: 'a standalone etcd holds the votes' };

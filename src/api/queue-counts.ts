@@ -43,7 +43,8 @@ export async function countQueue(
   ]);
   const [taken = 0, items = 0, due = 0, future = 0, failed = 0] = results.map(({ count }) => count);
   const marker = utf8(BACK_OFF);
-  let [active, claimRevision] = [0, 0];
+  let active = 0;
+  let claimRevision = 0;
   for (let [page] = results; page !== undefined;) {
     for (const { value, modRevision } of page.kvs) {
       if (compareBytes(value, marker) !== 0) active += 1;

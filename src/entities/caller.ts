@@ -6,7 +6,7 @@ import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { EntityError } from './errors.ts';
-import { Lane } from './calls/lane.ts';
+import { CallLane } from './calls/lane.ts';
 import { CHAIN_LENGTH_MAX } from './hosting/mailbox.ts';
 import { type CallId, OVERRUN_MS, type Reply, type Request } from './calls/messages.ts';
 import type { MethodRun } from './hosting/method-run.ts';
@@ -45,7 +45,7 @@ export class Caller {
   readonly #pending: InFlightMap<number, OutgoingCall> = new InFlightMap();
   readonly #budget: CallBudget = new CallBudget();
   readonly #freeSlots: string[] = [];
-  readonly #lanes: InFlightMap<string, Lane> = new InFlightMap();
+  readonly #lanes: InFlightMap<string, CallLane> = new InFlightMap();
   #laneNumber = 0;
   #slots = 0;
   #nextSeq = 0;
@@ -151,7 +151,7 @@ export class Caller {
         : run.job.request.deadline + OVERRUN_MS;
     // A method has its own lanes, because a shard that is being released accepts its calls but not those of others.
     const laneKey = kind !== 'call' && kind !== 'delete' ? String(number) : run ? `${run.id} ${entity}` : entity;
-    const lane = this.#lanes.get(laneKey) ?? new Lane(this.#runtime, entity);
+    const lane = this.#lanes.get(laneKey) ?? new CallLane(this.#runtime, entity);
     this.#lanes.set(laneKey, lane);
     // The calls of `onActivate` have their own IDs, and are not part of the call that has triggered it.
     const parent = inherited && run?.job;

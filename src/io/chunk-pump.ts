@@ -1,5 +1,5 @@
 /** Sends large responses one chunk at a time, as fast as their receivers and the time budget for clients allow. */
-import { Lane } from './pacing/time-budget.ts';
+import { WorkLane } from './pacing/time-budget.ts';
 
 /** Produces the chunks of a response. It yields undefined after a step that has produced no output. */
 export type Chunks<Chunk> = Iterator<Chunk | void, unknown, undefined>;
@@ -14,7 +14,7 @@ export interface ChunkSink<Chunk> {
   fail(error: unknown): void;
 }
 
-const QUEUE: Lane = new Lane();
+const QUEUE: WorkLane = new WorkLane();
 
 export class ChunkPump<Chunk> {
   readonly #chunks: Chunks<Chunk>;

@@ -24,29 +24,44 @@ export interface SetSample {
   readonly failures: readonly number[];
 }
 
+/** `retries` counts how often the tasks have come back and failed again. */
+type State =
+  /** The tasks have never had to leave. */
+  | { readonly kind: 'trusted' }
+  /** `loneOf` is the size of the set if a single task has failed here, which says little about this process. */
+  | { readonly kind: 'avoided'; readonly retries: number; readonly until: number; readonly loneOf: number | undefined }
+  | { readonly kind: 'retrying'; readonly retries: number; readonly since: number };
+
 export class SetHealth {
   flags: SetFlags = {};
-  /** `loneOf` is the size of the set if a single task has failed here, which says little about this process. */
-  #avoided: { readonly until: number; readonly loneOf: number | undefined } | undefined;
-  #retries = 0;
-  #retriedAt: number = Number.NEGATIVE_INFINITY;
+  #state: State = { kind: 'trusted' };
 
   /** Updates the flags, and returns the time at which they can change even if no task fails. */
-  update({ keys, assigned, failures }: SetSample, now: number, failsElsewhere: () => boolean): number {
-    const avoided = this.#avoided;
-    if (2 * failures.filter((count) => count >= PERSISTENT_FAILURES).length > assigned) {
-      if (avoided === undefined) this.#retries = now < this.#retriedAt + FORGIVE_MS ? this.#retries + 1 : 0;
-      const until = now + backoffMs(this.#retries, AVOID_MS, AVOID_MS_MAX);
-      this.#avoided = { until, loneOf: assigned === 1 ? keys : undefined };
-    } else if (avoided !== undefined) {
-      const hasRecoveredHere = assigned > 0 && failures.length === 0;
-      if (!hasRecoveredHere && now >= avoided.until && avoided.loneOf === keys && failsElsewhere())
-        // The task is at fault, and would only keep moving between the processes.
-        this.#avoided = { ...avoided, until: now + AVOID_MS };
-      else if (hasRecoveredHere || now >= avoided.until) [this.#avoided, this.#retriedAt] = [undefined, now];
-    }
-    const isAvoided = this.#avoided !== undefined;
+  update(sample: SetSample, now: number, failsElsewhere: () => boolean): number {
+    const { assigned, failures } = sample;
+    const isFailing = 2 * failures.filter((count) => count >= PERSISTENT_FAILURES).length > assigned;
+    const state = isFailing ? avoid(this.#state, sample, now) : reconsider(this.#state, sample, now, failsElsewhere);
+    this.#state = state;
+    const isAvoided = state.kind === 'avoided';
     this.flags = { hasFailures: failures.length > 0, isInDoubt: 2 * failures.length > assigned, isAvoided };
-    return this.#avoided?.until ?? Number.POSITIVE_INFINITY;
+    return isAvoided ? state.until : Number.POSITIVE_INFINITY;
   }
+}
+
+function avoid(state: State, { keys, assigned }: SetSample, now: number): State {
+  let retries = state.kind === 'avoided' ? state.retries : 0;
+  if (state.kind === 'retrying' && now < state.since + FORGIVE_MS) retries = state.retries + 1;
+  const until = now + backoffMs(retries, AVOID_MS, AVOID_MS_MAX);
+  return { kind: 'avoided', retries, until, loneOf: assigned === 1 ? keys : undefined };
+}
+
+function reconsider(state: State, sample: SetSample, now: number, failsElsewhere: () => boolean): State {
+  if (state.kind !== 'avoided') return state;
+  const hasRecoveredHere = sample.assigned > 0 && sample.failures.length === 0;
+  if (!hasRecoveredHere) {
+    if (now < state.until) return state;
+    // The task is at fault, and would only keep moving between the processes.
+    if (state.loneOf === sample.keys && failsElsewhere()) return { ...state, until: now + AVOID_MS };
+  }
+  return { kind: 'retrying', retries: state.retries, since: now };
 }

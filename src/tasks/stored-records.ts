@@ -79,7 +79,8 @@ export class StoredRecords {
 
   /** Reads the records, and then applies their changes until the watch ends, as it does when a snapshot arrives. */
   async #watch(handle: NodeHandle, kv: TaskKv, signal: AbortSignal): Promise<void> {
-    const [key, rangeEnd] = [utf8(`${this.#prefix}config/`), utf8(`${this.#prefix}paused0`)];
+    const key = utf8(`${this.#prefix}config/`);
+    const rangeEnd = utf8(`${this.#prefix}paused0`);
     let early: KvEvent[] | undefined = [];
     const pages: { readonly last: Uint8Array | undefined; readonly revision: Revision }[] = [];
     // The watch starts first, because the store may keep no history. It can therefore report what a page already shows.

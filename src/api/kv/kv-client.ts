@@ -39,7 +39,7 @@ import { Deadline } from './kv-deadline.ts';
 import { toKvEntries, toKvEntry, type KvOperationResult, type KvText, toOperationResult } from './kv-entries.ts';
 import { BusyError, type KvDone, NoLeaderError } from './kv-errors.ts';
 import type { NodeHandle } from '../node-handle.ts';
-import { type Lane, Lanes, type Ticket, WRITES_MAX } from './kv-sessions.ts';
+import { type SessionLane, Lanes, type Ticket, WRITES_MAX } from './kv-sessions.ts';
 import { unsentErrors } from './unsent-errors.ts';
 import { SystemRandom } from '../../io/system-random.ts';
 import type { Timers } from '../../model/ports/timers.ts';
@@ -462,7 +462,7 @@ export class KvClient implements AsyncDisposable {
    * Opens the lane's session. All waiting requests share one attempt, each with its own deadline, because a duplicate
    * session would occupy a slot until it expired.
    */
-  async #openSession(lane: Lane, { deadline, lastError }: Write): Promise<number> {
+  async #openSession(lane: SessionLane, { deadline, lastError }: Write): Promise<number> {
     const opening = lane.session(async () => {
       const { result } = await this.#sendRequest({ kind: 'openSession' }, attemptTimeouts(deadline.tryMs));
       assert(result.kind === 'session', 'opening a session must return a session result');

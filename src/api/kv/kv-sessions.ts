@@ -15,7 +15,7 @@ const QUEUE_MAX = 10_000;
 /** The maximum number of writes that are in flight or waiting. */
 export const WRITES_MAX: number = LANES_MAX * WINDOW + QUEUE_MAX;
 
-export class Lane {
+export class SessionLane {
   /** Whether the lane is kept for pipelined writes, which are faster the longer they stay in one session. */
   readonly isForPipelines: boolean;
   readonly #pending: Set<number> = new Set();
@@ -86,15 +86,15 @@ export class Lane {
 
 /** A sequence number that is reserved in a lane until it is released. */
 export interface Ticket {
-  readonly lane: Lane;
+  readonly lane: SessionLane;
   readonly seq: number;
 }
 
 export class Lanes {
-  readonly #lanes: Lane[] = [];
+  readonly #lanes: SessionLane[] = [];
   readonly #waiting: ((ticket: Ticket) => void)[] = [];
 
-  get all(): readonly Lane[] {
+  get all(): readonly SessionLane[] {
     return this.#lanes;
   }
 
@@ -127,7 +127,7 @@ export class Lanes {
     return lane === undefined ? undefined : { lane, seq: lane.take() };
   }
 
-  #bestLane(followed: number | undefined): Lane | undefined {
+  #bestLane(followed: number | undefined): SessionLane | undefined {
     if (followed === undefined) return this.#lanes.find((lane) => !lane.isForPipelines && lane.capacity > 0);
     return (
       this.#lanes.find((lane) => lane.known === followed && lane.capacity > 0) ??
@@ -135,9 +135,9 @@ export class Lanes {
     );
   }
 
-  #addLane(isForPipelines: boolean): Lane | undefined {
+  #addLane(isForPipelines: boolean): SessionLane | undefined {
     if (this.#lanes.length >= LANES_MAX) return undefined;
-    const lane = new Lane(isForPipelines);
+    const lane = new SessionLane(isForPipelines);
     this.#lanes.push(lane);
     return lane;
   }

@@ -16,7 +16,7 @@ const RETRY_MS_MAX = 250;
 /** A previous owner sends its last replies before a graceful move, but they can arrive after the new shard map. */
 export const LAST_REPLIES_MS = 250;
 
-export class Lane {
+export class CallLane {
   /** Why the calls that are not in flight are waiting. */
   reason: string | undefined;
   readonly #runtime: EntityRuntime;

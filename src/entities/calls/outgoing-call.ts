@@ -13,7 +13,7 @@ import type { Timer } from '../../model/ports/timers.ts';
 import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
 import { EntityError } from '../errors.ts';
 import type { Job } from '../hosting/job.ts';
-import type { Lane } from './lane.ts';
+import type { CallLane } from './lane.ts';
 import type { Attempt } from './links.ts';
 import { type CancelReason, EXPIRED, ID_LIFETIME_MS, MOVED, OVERRUN_MS, type Reply, type Request } from './messages.ts';
 import type { MethodRun } from '../hosting/method-run.ts';
@@ -27,7 +27,7 @@ export interface CallSpec {
   readonly request: Omit<Request, 'epoch' | 'timeoutMs' | 'trace'>;
   /** The deadline on the monotonic clock. */
   readonly until: number;
-  readonly lane: Lane;
+  readonly lane: CallLane;
   /** The method that makes the call, if it is nested. */
   readonly run: MethodRun | undefined;
   /** The call from whose ID this one's is derived. */

@@ -1,4 +1,5 @@
 /** Queues the calls to one entity, runs them one at a time, and fails those that wait for each other in a cycle. */
+import { assert } from '../../base/assert.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import type { Timer, Timers } from '../../model/ports/timers.ts';
 import { EntityError } from '../errors.ts';
@@ -111,6 +112,7 @@ export class Mailbox {
   }
 
   async #drain(): Promise<void> {
+    assert(!this.#isDraining, 'an entity must run one call at a time');
     this.#isDraining = true;
     // A call from the same process must not run the method before the caller's own code has continued.
     await Promise.resolve();

@@ -2,6 +2,7 @@
  * Lets an entity run further calls while a save is in flight. Their changes are saved together by the next write, and
  * whatever depends on them waits at the gate until then. After a failed write, nothing passes the gate any more.
  */
+import { assert } from '../../base/assert.ts';
 import type { AlarmAttempts } from '../alarms/alarm-attempts.ts';
 import type { Mailbox } from './mailbox.ts';
 import { type Receipts, unexpired } from '../store/receipts.ts';
@@ -115,6 +116,7 @@ export class OutputGate {
   }
 
   async #write(): Promise<void> {
+    assert(this.#inFlight === undefined, 'an entity must have one save in flight at most, or a reply could pass early');
     for (let batch = this.#next; batch !== undefined; batch = this.#next) {
       this.#inFlight = batch;
       this.#next = undefined;

@@ -12,7 +12,7 @@ import { grpcForChannels } from '../grpc-channel.ts';
 import { withoutContext } from '../no-context.ts';
 import { AddressRace, type Connection, type Destination } from './address-race.ts';
 import type { Handshake } from './handshake.ts';
-import { type Call, CHANNEL_CLOSED, isOutOfStreamIds, ResendableCall } from './resendable-call.ts';
+import { type ChannelCall, CHANNEL_CLOSED, isOutOfStreamIds, ResendableCall } from './resendable-call.ts';
 
 const { IDLE, CONNECTING, READY, TRANSIENT_FAILURE, SHUTDOWN } = grpc.connectivityState;
 const BACKOFF_MS = 100;
@@ -102,7 +102,7 @@ class VerifiedChannel implements grpc.ChannelInterface {
     return this.#race?.wasTurnedAway === true;
   }
 
-  createCall(...args: Request['args']): Call {
+  createCall(...args: Request['args']): ChannelCall {
     if (this.#state === SHUTDOWN) throw new Error('Channel has been shut down');
     const request: Request = {
       call: new ResendableCall(() => this.#onSettled(request)),

@@ -12,7 +12,7 @@ import { STOPPED_ID_KEY, STOPPED_SERVICE, SUCCESSOR_ID_KEY } from '../../model/c
 import { settledWithin } from '../with-timeout.ts';
 import { checkHealth, dial, type DialOptions } from './dial.ts';
 import type { Handshake } from './handshake.ts';
-import { type Identity, type Sighting, type StoppedCluster, Survey } from './survey.ts';
+import { type ServerIdentity, type Sighting, type StoppedCluster, Survey } from './survey.ts';
 import { emitWarning } from '../process-warning.ts';
 
 /** How long the cluster may be restarting, or a DNS cache may list its former addresses, as Kubernetes' does. */
@@ -45,7 +45,7 @@ export const NO_CLUSTER = '';
  * Rejects if the server does not respond, or if `needsLeader` is set and it has no leader. A `FunkError` means that its
  * cluster is the wrong one regardless of its ID.
  */
-export type Identify = (client: Client, signal: AbortSignal, needsLeader: boolean) => Promise<Identity>;
+export type Identify = (client: Client, signal: AbortSignal, needsLeader: boolean) => Promise<ServerIdentity>;
 
 export interface HomeClusterOptions {
   /** Returns the endpoints that the client was given. */
@@ -416,7 +416,7 @@ export class HomeCluster {
     return new Survey(this.#isClosed ? [] : endpoints, { ...limits, probe: (one, signal) => this.#probe(one, signal) });
   }
 
-  async #probe({ at, address }: Sighting, signal: AbortSignal): Promise<Identity> {
+  async #probe({ at, address }: Sighting, signal: AbortSignal): Promise<ServerIdentity> {
     const { credentials, options } = this.#how as DialOptions;
     // The survey has its own timeout, and a ping that times out would end the probe sooner.
     const how = { credentials, options: { ...options, 'grpc.keepalive_time_ms': -1 } };

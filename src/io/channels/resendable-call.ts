@@ -1,10 +1,10 @@
 /** A gRPC call that can wait for a connection, and move to another one if the server has not accepted it. */
 import { type ChannelInterface, Metadata, type StatusObject, status } from '@grpc/grpc-js';
 
-export type Call = ReturnType<ChannelInterface['createCall']>;
-type Listener = Parameters<Call['start']>[1];
-type MessageContext = Parameters<Call['sendMessageWithContext']>[0];
-type Credentials = Parameters<Call['setCredentials']>[0];
+export type ChannelCall = ReturnType<ChannelInterface['createCall']>;
+type Listener = Parameters<ChannelCall['start']>[1];
+type MessageContext = Parameters<ChannelCall['sendMessageWithContext']>[0];
+type Credentials = Parameters<ChannelCall['setCredentials']>[0];
 
 /** A stream that continues to write after this many bytes cannot be sent again. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024;
@@ -38,7 +38,7 @@ interface AttemptListener {
 }
 
 interface Attempt {
-  readonly call: Call;
+  readonly call: ChannelCall;
   readonly listener: AttemptListener;
   /** The index of the next message to send. */
   next: number;
@@ -46,7 +46,7 @@ interface Attempt {
   isHalfClosed: boolean;
 }
 
-export class ResendableCall implements Call {
+export class ResendableCall implements ChannelCall {
   readonly #onSettled: () => void;
   readonly #messages: { context: MessageContext; readonly bytes: Buffer }[] = [];
   #writtenBytes = 0;
@@ -63,7 +63,7 @@ export class ResendableCall implements Call {
     this.#onSettled = onSettled;
   }
 
-  continueAs(call: Call, listener: AttemptListener): void {
+  continueAs(call: ChannelCall, listener: AttemptListener): void {
     this.#attempt = { call, listener, next: 0, isSending: false, isHalfClosed: false };
     this.#startAttempt();
   }
@@ -110,7 +110,7 @@ export class ResendableCall implements Call {
     return this.#attempt?.call.getCallNumber() ?? -1;
   }
 
-  getAuthContext(): ReturnType<Call['getAuthContext']> {
+  getAuthContext(): ReturnType<ChannelCall['getAuthContext']> {
     return this.#attempt?.call.getAuthContext() ?? null;
   }
 

@@ -19,7 +19,7 @@ export interface StoppedCluster {
   readonly successor: string;
 }
 
-export interface Identity {
+export interface ServerIdentity {
   /** The ID of the server's cluster, or undefined if the server does not reveal it. */
   readonly id?: string | undefined;
   /** etcd reveals no lineage. */
@@ -31,7 +31,7 @@ export interface Identity {
 }
 
 /** It has no ID unless the address has responded with one. */
-export interface Sighting extends Identity {
+export interface Sighting extends ServerIdentity {
   readonly at: Endpoint;
   readonly address: string;
 }
@@ -41,7 +41,7 @@ export interface SurveyOptions {
   readonly timeoutMs: number;
   /** Returns true for an address that needs no probe. */
   readonly skips?: (one: Sighting) => boolean;
-  readonly probe: (one: Sighting, signal: AbortSignal) => Promise<Identity>;
+  readonly probe: (one: Sighting, signal: AbortSignal) => Promise<ServerIdentity>;
 }
 
 export class Survey {

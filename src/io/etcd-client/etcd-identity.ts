@@ -1,7 +1,7 @@
 /** Finds out which cluster an etcd server belongs to, without changing anything in it. */
 import type { Client } from '@grpc/grpc-js';
 import { NO_CLUSTER } from '../channels/home-cluster.ts';
-import type { Identity } from '../channels/survey.ts';
+import type { ServerIdentity } from '../channels/survey.ts';
 import { type CallResult, callEtcd, type EtcdPath, type RequestFor, RPC } from './etcd-rpc.ts';
 
 type Probe = { readonly [Path in EtcdPath]: readonly [Path, RequestFor<Path>] }[EtcdPath];
@@ -25,7 +25,7 @@ export async function identifyEtcd(
   signal: AbortSignal,
   requiresLeader: boolean,
   login: EtcdLogin = {},
-): Promise<Identity> {
+): Promise<ServerIdentity> {
   for (const [path, request] of probesFor(login)) {
     signal.throwIfAborted();
     const token = path === RPC.authenticate ? undefined : login.token;

@@ -35,12 +35,12 @@ export interface CallHost {
   readonly inputWaitedMs: number;
   readonly reportFailure: ReportFailure;
   /** Removes a call when both directions are finished, or when the client must stop sending. */
-  closeCall(call: Call): void;
+  closeCall(call: Http2Call): void;
   /** Resets the stream with an HTTP/2 error code. */
-  resetCall(call: Call, errorCode: number): void;
+  resetCall(call: Http2Call, errorCode: number): void;
 }
 
-export class Call implements GrpcCall, Incoming, Outgoing {
+export class Http2Call implements GrpcCall, Incoming, Outgoing {
   readonly id: number;
   readonly openedAt: number;
   readonly deadline: number;

@@ -5,7 +5,7 @@
  */
 import { InFlightMap } from '../../base/in-flight-map.ts';
 import type { Peer } from '../../model/security/access.ts';
-import { Call, type CallHost } from './call.ts';
+import { Http2Call, type CallHost } from './call.ts';
 import type { GrpcMethods } from './grpc-call.ts';
 import { FrameReader, type FrameSink } from './http2/frame-reader.ts';
 import {
@@ -88,7 +88,7 @@ export class Connection implements CallHost, FrameSink {
   readonly #onFault: (() => void) | undefined;
   readonly #frames: FrameReader;
   readonly #heads: RequestHeads;
-  readonly #calls: InFlightMap<number, Call> = new InFlightMap();
+  readonly #calls: InFlightMap<number, Http2Call> = new InFlightMap();
   readonly #longLived: Set<number> = new Set();
   /** The advertised limit on concurrent calls. It never falls, because the client may already have used it. */
   #callsMax: number;
@@ -226,19 +226,19 @@ export class Connection implements CallHost, FrameSink {
     }
   }
 
-  closeCall(call: Call): void {
+  closeCall(call: Http2Call): void {
     this.#forget(call);
     if (this.#closedCalls < this.#callsMax) this.#closedCalls += 1;
     if (!call.isInputClosed) this.#writeNumbers(FRAME.rstStream, call.id, ERROR.none);
   }
 
-  resetCall(call: Call, errorCode: number): void {
+  resetCall(call: Http2Call, errorCode: number): void {
     this.#writeNumbers(FRAME.rstStream, call.id, errorCode);
     this.#forget(call);
     call.cancel();
   }
 
-  #forget(call: Call): void {
+  #forget(call: Http2Call): void {
     this.#calls.delete(call.id);
     this.#longLived.delete(call.id);
     this.sender.forget(call);
@@ -322,7 +322,7 @@ export class Connection implements CallHost, FrameSink {
       if (!isEnd) this.#writeNumbers(FRAME.rstStream, id, ERROR.none);
       return;
     }
-    const call = new Call(this, head, method, { id, window: DEFAULT_WINDOW });
+    const call = new Http2Call(this, head, method, { id, window: DEFAULT_WINDOW });
     this.#calls.set(id, call);
     if (method.isLongLived === true) this.#addLongLived(id);
     if (call.deadline < this.nextTick) this.nextTick = call.deadline;

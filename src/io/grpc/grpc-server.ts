@@ -17,7 +17,7 @@ import type { Server } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { JobQueues } from '../pacing/job-queues.ts';
 import { PacedScan } from '../pacing/paced-scan.ts';
-import { Lane } from '../pacing/time-budget.ts';
+import { WorkLane } from '../pacing/time-budget.ts';
 import type { GrpcMethods } from './grpc-call.ts';
 import { DEFAULT_LIMITS, type GrpcLimits } from './limits.ts';
 import { STATUS } from './status.ts';
@@ -56,7 +56,7 @@ export class GrpcServer implements TransportHost {
   readonly onFault: (() => void) | undefined;
   readonly reportFailure: ReportFailure;
   readonly traffic: Traffic = { received: 0, sent: 0 };
-  readonly inputLane: Lane | undefined;
+  readonly inputLane: WorkLane | undefined;
   readonly #writes: JobQueues = new JobQueues();
   readonly #http: Server | undefined;
   readonly #transports: Set<Transport> = new Set();
@@ -72,7 +72,7 @@ export class GrpcServer implements TransportHost {
   #isClosing = false;
 
   constructor({ methods, http, limits, isPaced, onFault, reportFailure }: GrpcServerOptions) {
-    this.inputLane = isPaced === true ? new Lane() : undefined;
+    this.inputLane = isPaced === true ? new WorkLane() : undefined;
     const perStep = isPaced === true ? DIRECT_CONNECTIONS_MAX : Number.POSITIVE_INFINITY;
     this.#scan = new PacedScan(this.#transports, perStep, (transport) => this.#tickIfDue(transport));
     this.reportFailure = reportFailure;

@@ -1,5 +1,5 @@
 /** Passes a client's bytes to its connection in small pieces, within the time budget for clients. */
-import { hasTime, type Lane, noteInput, type Task } from '../pacing/time-budget.ts';
+import { hasTime, type WorkLane, noteInput, type Task } from '../pacing/time-budget.ts';
 
 /** One step handles this many bytes, which are at most about a hundred calls. */
 const STEP_BYTES = 4_096;
@@ -14,12 +14,12 @@ export interface InputSink {
 }
 
 export class PacedInput implements Task {
-  readonly #lane: Lane;
+  readonly #lane: WorkLane;
   readonly #sink: InputSink;
   readonly #waiting: { bytes: Buffer; readonly since: number }[] = [];
   #waitingBytes = 0;
 
-  constructor(lane: Lane, sink: InputSink) {
+  constructor(lane: WorkLane, sink: InputSink) {
     this.#lane = lane;
     this.#sink = sink;
   }

@@ -4,7 +4,7 @@
 import type { Peer } from '../../model/security/access.ts';
 import type { Duplex } from 'node:stream';
 import { Connection, type ConnectionOptions } from './connection.ts';
-import type { Lane } from '../pacing/time-budget.ts';
+import type { WorkLane } from '../pacing/time-budget.ts';
 import { type InputSink, PacedInput } from './paced-input.ts';
 import { readDirectly, writeDirectly } from './socket-shortcuts.ts';
 
@@ -22,7 +22,7 @@ export interface Traffic {
 export interface TransportHost extends Omit<ConnectionOptions, 'onOutput' | 'now' | 'peer'> {
   readonly traffic: Traffic;
   /** The lane in which input waits for the time budget. Without one, it is processed at once. */
-  readonly inputLane: Lane | undefined;
+  readonly inputLane: WorkLane | undefined;
   /**
    * Called when the transport has data to write. The host must call {@link Transport.flush} in this turn of the event
    * loop.

@@ -24,7 +24,7 @@ import type { BackupFile } from '../../wire/raft/backup-file.ts';
 import { type ChosenFloor, checkFloor } from './floor-time.ts';
 import { randomHex } from '../storage/node-storage.ts';
 import { SystemRandom } from '../system-random.ts';
-import { encodeClusterFile, encodeIdentity, type Identity } from '../../wire/raft/identity.ts';
+import { encodeClusterFile, encodeIdentity, type DataIdentity } from '../../wire/raft/identity.ts';
 import { INCOMING, placeData, replaceData } from '../storage/quarantine.ts';
 import { memberHash } from '../storage/data-directory.ts';
 import { writeFileDurably } from '../storage/disk-files.ts';
@@ -193,7 +193,7 @@ export function initializeNewCluster(
 const SEGMENT_BYTES: number = 1024 * 1024;
 
 interface FreshContents {
-  readonly identity: Identity;
+  readonly identity: DataIdentity;
   readonly meta: SnapshotMeta;
   readonly image: Uint8Array | ImageInParts;
   /** The size of the first segments. Default: 1 MiB, the same as for a new node. */

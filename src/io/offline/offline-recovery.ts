@@ -35,7 +35,7 @@ import {
   stateOfCopy,
 } from './new-cluster.ts';
 import { readSnapshotParts } from '../storage/disk-snapshots.ts';
-import type { Identity } from '../../wire/raft/identity.ts';
+import type { DataIdentity } from '../../wire/raft/identity.ts';
 import { snapshotFileName } from '../../wire/raft/snapshot-file.ts';
 import { SystemDisk } from '../storage/system-disk.ts';
 
@@ -348,7 +348,7 @@ export async function copyDirectoryInParts(directory: string): Promise<Backup | 
 }
 
 /** Reads a directory, but leaves a large snapshot in its file, which can then be read once. */
-function readInParts(directory: string): OldState & { readonly identity: Identity | undefined } {
+function readInParts(directory: string): OldState & { readonly identity: DataIdentity | undefined } {
   const disk = new SystemDisk();
   const { identity, clusterId, log } = readDirectory(directory, disk, { readsInParts: true });
   const { size, meta } = log.snapshot ?? {};
@@ -359,7 +359,7 @@ function readInParts(directory: string): OldState & { readonly identity: Identit
 
 function takenFrom<Copy>(
   directory: string,
-  identity: Identity | undefined,
+  identity: DataIdentity | undefined,
   copy: Copy | undefined,
 ): Copy & Pick<Backup, 'takenBy' | 'takenAt'> {
   if (identity === undefined) throw new NothingToRecoverError(`${directory} contains no node data`);

@@ -1,11 +1,11 @@
 /** Runs the jobs of many connections within the time budget: each connection's in order, and the connections in turn. */
-import { hasTime, Lane, type Task } from './time-budget.ts';
+import { hasTime, WorkLane, type Task } from './time-budget.ts';
 
 /** It must not throw. */
 type Job = () => void;
 
 export class JobQueues {
-  readonly #lane: Lane = new Lane();
+  readonly #lane: WorkLane = new WorkLane();
   readonly #jobs: Map<object, Job[]> = new Map();
   #size = 0;
 

@@ -2,10 +2,10 @@
  * Visits all members of a set within the time budget. It needs no memory for each member, because allocations during a
  * garbage collection make the thread do part of that collection's work.
  */
-import { Lane, type Task } from './time-budget.ts';
+import { WorkLane, type Task } from './time-budget.ts';
 
 export class PacedScan<Member> implements Task {
-  readonly #lane: Lane = new Lane();
+  readonly #lane: WorkLane = new WorkLane();
   readonly #members: ReadonlySet<Member>;
   readonly #perStep: number;
   readonly #visit: (member: Member) => void;

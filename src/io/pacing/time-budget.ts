@@ -32,7 +32,7 @@ interface ThreadState {
 const thread: ThreadState = { sliceStart: undefined, isScheduled: false, backlogReportedAt: Number.NEGATIVE_INFINITY };
 
 /** A kind of work, such as one port's handshakes, which does not wait for the backlog of another kind. */
-export class Lane {
+export class WorkLane {
   readonly #tasks: Set<Task> = new Set();
 
   get isEmpty(): boolean {

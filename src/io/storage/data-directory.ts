@@ -33,7 +33,7 @@ import {
   encodeAbandonedClusters,
   encodeIdentity,
 } from '../../wire/raft/identity.ts';
-import type { Identity } from '../../wire/raft/identity.ts';
+import type { DataIdentity } from '../../wire/raft/identity.ts';
 import { parseSegmentFileName } from '../../wire/raft/segment.ts';
 import { isBorrowed, unmarkBorrowed } from './borrowed-directory.ts';
 import { finishMovingAside, moveDataAside } from './quarantine.ts';
@@ -197,7 +197,7 @@ export function makeDirectory(directory: string): void {
 
 /** Information about a directory, obtained without opening its log for writing. The caller must hold the lock. */
 export interface DirectoryPeek {
-  readonly identity: Identity | undefined;
+  readonly identity: DataIdentity | undefined;
   /**
    * Whether the latest configuration lists the member as a voter. To be safe, it is also true if the data is
    * unreadable.
@@ -208,7 +208,7 @@ export interface DirectoryPeek {
 }
 
 export function peekDirectory(directory: string): DirectoryPeek {
-  let identity: Identity | undefined;
+  let identity: DataIdentity | undefined;
   try {
     identity = readIdentity(new SystemDisk(), directory);
     const { log } = readDirectory(directory, undefined, { readsInParts: true });
@@ -224,7 +224,7 @@ export function peekDirectory(directory: string): DirectoryPeek {
 }
 
 export interface DirectoryContents {
-  readonly identity: Identity | undefined;
+  readonly identity: DataIdentity | undefined;
   readonly clusterId: ClusterId | undefined;
   readonly log: RecoveredLog;
 }
@@ -322,7 +322,7 @@ function lastLogOf({ entries, snapshot }: RecoveredLog): LogId | undefined {
 
 /** The information that is determined before the log is opened. */
 export interface PreparedDirectory {
-  readonly identity: Identity;
+  readonly identity: DataIdentity;
   /** Whether the directory contained no log. */
   readonly isNew: boolean;
   readonly opening: LogOpenOptions;
@@ -424,7 +424,11 @@ async function openLocked(
 function examine(
   disk: DiskPort,
   directory: string,
-): { readonly identity: Identity | undefined; readonly clusterId: ClusterId | undefined; readonly isUsed: boolean } {
+): {
+  readonly identity: DataIdentity | undefined;
+  readonly clusterId: ClusterId | undefined;
+  readonly isUsed: boolean;
+} {
   const identity = readIdentity(disk, directory);
   const clusterId = readCluster(disk, directory);
   const isUsed = hasLog(disk, directory);
@@ -452,10 +456,10 @@ function writeIdentity(
   disk: DiskPort,
   directory: string,
   options: DataDirectoryOptions,
-  found: Identity | undefined,
-): Identity {
+  found: DataIdentity | undefined,
+): DataIdentity {
   const draw = options.randomBytes ?? randomBytes;
-  const identity: Identity = {
+  const identity: DataIdentity = {
     nodeId: options.nodeId ?? found?.nodeId ?? (randomHex(draw) as NodeId),
     dataId: randomHex(draw) as DataId,
     createdAt: (options.now ?? Date.now)(),
@@ -464,7 +468,7 @@ function writeIdentity(
   return identity;
 }
 
-function readIdentity(disk: DiskPort, directory: string): Identity | undefined {
+function readIdentity(disk: DiskPort, directory: string): DataIdentity | undefined {
   return readSmallFile(disk, `${directory}/IDENTITY`, decodeIdentity);
 }
 
@@ -530,7 +534,7 @@ function hasLog(disk: DiskPort, directory: string): boolean {
 }
 
 /** Returns the hash that identifies the member in log segments. */
-export function memberHash({ nodeId, dataId }: Identity): Uint8Array {
+export function memberHash({ nodeId, dataId }: DataIdentity): Uint8Array {
   return new Uint8Array(hash('sha256', memberId(nodeId, dataId), 'buffer').subarray(0, 8));
 }
 

@@ -66,7 +66,8 @@ export async function endedClusters(paths: readonly string[]): Promise<ClusterId
  */
 function precedes(one: Candidate, other: Candidate): boolean {
   if (hasData(other)) return false;
-  const [ours, theirs] = [furthestLog(one), furthestLog(other)];
+  const ours = furthestLog(one);
+  const theirs = furthestLog(other);
   // A node that has only just joined has no log yet.
   if (theirs?.creation === undefined) return true;
   if (ours?.creation === undefined) return false;

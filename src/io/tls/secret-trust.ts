@@ -42,7 +42,8 @@ function deriveKeyPair(secret: string): KeyPair {
   curve.setPrivateKey(d);
   // An uncompressed point is the byte 4 and the two coordinates.
   const point = curve.getPublicKey();
-  const [x, y] = [point.toString('base64url', 1, 33), point.toString('base64url', 33)];
+  const x = point.toString('base64url', 1, 33);
+  const y = point.toString('base64url', 33);
   const key = { kty: 'EC', crv: 'P-256', x, y };
   const privateKey = createPrivateKey({ format: 'jwk', key: { ...key, d: d.toString('base64url') } });
   return {

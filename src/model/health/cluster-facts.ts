@@ -98,7 +98,8 @@ export function clockSpread({ survey }: ClusterFacts): { readonly odd: string; r
     aheadMs,
     roundTripMs,
   }));
-  const [slow, fast] = [clocks.sort((a, b) => a.aheadMs - b.aheadMs)[0], clocks.at(-1)];
+  const slow = clocks.sort((a, b) => a.aheadMs - b.aheadMs)[0];
+  const fast = clocks.at(-1);
   if (slow === undefined || fast === undefined || slow === fast) return undefined;
   // Subtract the part of the difference that network latency could account for.
   const apartMs = Math.max(0, Math.round(fast.aheadMs - slow.aheadMs - (fast.roundTripMs + slow.roundTripMs) / 2));

@@ -3,7 +3,7 @@
  * `stalled=n3 raft=n3:7947`, so that every node can assess the whole cluster. A healthy node has no such tag.
  */
 import { utf8 } from '../../base/bytes.ts';
-import { isClusterId, isNodeId, type NodeId } from '../ids.ts';
+import { isClusterId, isNodeId } from '../ids.ts';
 import { formatLocation, type NodeLocation, parseLocation } from '../node/node-location.ts';
 import { isRuleTarget } from '../shards/node-selector.ts';
 import type { ShardRule } from '../shards/shard-settings.ts';
@@ -146,98 +146,91 @@ const TAG_BYTES_MAX = 1_024;
 const NAME_BYTES_MAX = 80;
 const ADDRESS = /^[\w.:[\]-]{1,255}:\d{1,5}$/;
 
-/** Returns the value of the tag, or undefined if there is nothing to report. */
-export function formatHealthReport(report: HealthReport): string | undefined {
-  for (let itemsMax = ITEMS_MAX; ; itemsMax--) {
-    const text = formatFields(report, itemsMax);
-    if (itemsMax === 1 || utf8(text ?? '').length <= TAG_BYTES_MAX) return text;
-  }
+/** One item of a field. Either function returns undefined for an item that is malformed. */
+interface Codec<Item> {
+  format(item: Item): string | undefined;
+  parse(text: string): Item | undefined;
 }
 
-function formatFields(report: HealthReport, itemsMax: number): string | undefined {
-  const portsOf = (name: Service): string[] =>
-    report.unreachable.filter(({ service }) => service === name).map(({ node, port }) => `${node}:${port}`);
-  const rulesWith = (name: RuleProblem): string[] =>
-    report.unmetRules.filter(({ problem }) => problem === name).map(({ from, to, node }) => `${from}-${to}:${node}`);
-  const field = (name: string, items: readonly string[]): string[] =>
-    items.length === 0 ? [] : [`${name}=${[...new Set(items)].sort().slice(0, itemsMax).join()}`];
-  const fields = [
-    ...field('store', report.store === undefined ? [] : [report.store]),
-    ...field('history', report.store !== undefined && report.isMostlyHistory ? ['1'] : []),
-    ...JOB_LISTS.flatMap((name) => field(name, (report.jobs[name] ?? []).map(formatJob))),
-    ...NODE_LISTS.flatMap((name) => field(name, report[name])),
-    ...field(
-      'noEndpoint',
-      report.noEndpoint.map(({ node, service }) => formatJob({ namespace: node, name: service })),
-    ),
-    ...field('noTasks', report.noTasks.map(formatTaskSet)),
-    ...TASK_LISTS.flatMap((name) => field(name, report.tasks[name].map(formatTaskSet))),
-    ...field('loading', report.loading > 0 ? [String(report.loading)] : []),
-    ...field('clock', report.minutesAhead ? [String(report.minutesAhead)] : []),
-    ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
-    ...RULE_PROBLEMS.flatMap((name) => field(name, rulesWith(name))),
-    ...field(
-      'clusters',
-      report.otherClusters.map(({ ours, theirs, address }) => `${ours}@${theirs}@${address}`),
-    ),
-    ...field(
-      'lastSeen',
-      report.lastSeen.map((location) => formatLocation(location).replaceAll(' ', '@')),
-    ),
-    ...field(
-      'discovered',
-      report.discovered.filter(isWellFormed).map(({ node, address }) => `${node}@${address}`),
-    ),
-  ];
-  return fields.length === 0 ? undefined : fields.join(' ');
+/** One property of a report, which takes one or more fields of the tag. */
+interface Property<Value> {
+  format(value: Value): (readonly [name: string, items: readonly string[]])[];
+  parse(itemsOf: (name: string) => readonly string[]): Value;
+}
+
+const JOB: Codec<JobName> = {
+  format: ({ namespace, name }) => `${encodeName(namespace)}/${encodeName(name)}`,
+  parse(text) {
+    try {
+      const [namespace = '', name] = text.split('/').map(decodeURIComponent);
+      return name === undefined ? undefined : { namespace, name };
+    } catch {
+      return undefined;
+    }
+  },
+};
+const NODE: Codec<string> = { format: (node) => node, parse: (text) => (isNodeId(text) ? text : undefined) };
+const TASK_SET: Codec<MissingTasks> = nodeWith('set', (set) => TASK_SET_NAME.test(set));
+const NODE_FIELDS = Object.fromEntries(NODE_LISTS.map((name) => [name, list(name, NODE)]));
+
+/** The properties, in their order in the tag. */
+const PROPERTIES: { readonly [Key in keyof HealthReport]: Property<HealthReport[Key]> } = {
+  store: single<StoreProblem | undefined>('store', undefined, (text) => STORE_PROBLEMS.find((one) => one === text)),
+  isMostlyHistory: {
+    format: (isSet) => [['history', isSet ? ['1'] : []]],
+    parse: (itemsOf) => itemsOf('history').length > 0,
+  },
+  jobs: lists(JOB_LISTS, JOB),
+  ...(NODE_FIELDS as Record<NodeList, Property<readonly string[]>>),
+  noEndpoint: list('noEndpoint', nodeWith('service')),
+  noTasks: list('noTasks', TASK_SET),
+  tasks: lists(TASK_LISTS, TASK_SET),
+  loading: single('loading', 0, (text) => (/^\d{1,5}$/.test(text) ? Number(text) : undefined)),
+  minutesAhead: single('clock', 0, (text) => (/^-?\d{1,9}$/.test(text) ? Number(text) : undefined)),
+  unreachable: grouped(SERVICE_NAMES, (service) => ({
+    format: (item) => (item.service === service ? `${item.node}:${item.port}` : undefined),
+    parse(text) {
+      const [, node = '', port] = /^([^:]+):(\d{1,5})$/.exec(text) ?? [];
+      return isNodeId(node) ? { node, service, port: Number(port) } : undefined;
+    },
+  })),
+  unmetRules: grouped(RULE_PROBLEMS, (problem) => ({
+    format: (rule) => (rule.problem === problem ? `${rule.from}-${rule.to}:${rule.node}` : undefined),
+    parse(text) {
+      const [, from, to, node = ''] = /^(\d{1,5})-(\d{1,5}):(.+)$/.exec(text) ?? [];
+      return isRuleTarget(node) ? { problem, from: Number(from), to: Number(to), node } : undefined;
+    },
+  })),
+  otherClusters: list('clusters', joined({ ours: isClusterId, theirs: isClusterId, address: isAddress })),
+  lastSeen: list('lastSeen', {
+    format: (location) => formatLocation(location).replaceAll(' ', '@'),
+    parse: (text) => parseLocation(text.replaceAll('@', ' ')),
+  }),
+  // Anyone on the link can advertise any name and host.
+  discovered: list('discovered', joined({ node: isNodeId, address: isAddress })),
+};
+const KEYS = Object.keys(PROPERTIES) as readonly (keyof HealthReport)[];
+
+/** Returns the value of the tag, or undefined if there is nothing to report. */
+export function formatHealthReport(report: HealthReport): string | undefined {
+  const shown: HealthReport = { ...report, isMostlyHistory: report.store !== undefined && report.isMostlyHistory };
+  const fieldsOf = <Key extends keyof HealthReport>(key: Key) => PROPERTIES[key].format(shown[key]);
+  const fields = KEYS.flatMap(fieldsOf).filter(([, items]) => items.length > 0);
+  if (fields.length === 0) return undefined;
+  for (let itemsMax = ITEMS_MAX; ; itemsMax--) {
+    const text = fields
+      .map(([name, items]) => `${name}=${[...new Set(items)].sort().slice(0, itemsMax).join()}`)
+      .join(' ');
+    if (itemsMax === 1 || utf8(text).length <= TAG_BYTES_MAX) return text;
+  }
 }
 
 /** Parses a tag from any member. Unknown fields and malformed items are ignored. */
 export function parseHealthReport(text: string): HealthReport {
   const fields = new Map(text.split(' ').map((field) => field.split('=', 2) as [string, string | undefined]));
-  const items = (name: string): string[] => [...new Set(fields.get(name)?.split(',', ITEMS_MAX))];
-  const taskSets = (name: string): MissingTasks[] =>
-    items(name)
-      .flatMap(parseJob)
-      .flatMap(({ namespace: node, name: set }) => (isNodeId(node) && TASK_SET_NAME.test(set) ? [{ node, set }] : []));
-  const lists = Object.fromEntries(NODE_LISTS.map((name) => [name, items(name).filter(isNodeId)]));
-  return {
-    unreachable: SERVICE_NAMES.flatMap((service) =>
-      items(service).flatMap((item) => {
-        const [, node = '', port] = /^([^:]+):(\d{1,5})$/.exec(item) ?? [];
-        return isNodeId(node) ? [{ node, service, port: Number(port) }] : [];
-      }),
-    ),
-    noEndpoint: items('noEndpoint')
-      .flatMap(parseJob)
-      .flatMap(({ namespace: node, name: service }) => (isNodeId(node) ? [{ node, service }] : [])),
-    noTasks: taskSets('noTasks'),
-    tasks: Object.fromEntries(TASK_LISTS.map((name) => [name, taskSets(name)])) as Record<
-      keyof TaskProblems,
-      MissingTasks[]
-    >,
-    discovered: items('discovered')
-      .map((item) => item.split('@'))
-      .map(([node = '', address = '']) => ({ node, address }))
-      .filter(isWellFormed),
-    lastSeen: items('lastSeen').flatMap((item) => parseLocation(item.replaceAll('@', ' ')) ?? []),
-    otherClusters: items('clusters')
-      .map((item) => item.split('@'))
-      .map(([ours = '', theirs = '', address = '']) => ({ ours, theirs, address }))
-      .filter(({ ours, theirs, address }) => isClusterId(ours) && isClusterId(theirs) && ADDRESS.test(address)),
-    unmetRules: RULE_PROBLEMS.flatMap((problem) =>
-      items(problem).flatMap((item) => {
-        const [, from, to, node = ''] = /^(\d{1,5})-(\d{1,5}):(.+)$/.exec(item) ?? [];
-        return isRuleTarget(node) ? [{ problem, from: Number(from), to: Number(to), node }] : [];
-      }),
-    ),
-    ...(lists as Record<NodeList, NodeId[]>),
-    loading: Number(items('loading').find((item) => /^\d{1,5}$/.test(item)) ?? 0),
-    minutesAhead: Number(items('clock').find((item) => /^-?\d{1,9}$/.test(item)) ?? 0),
-    store: STORE_PROBLEMS.find((problem) => problem === fields.get('store')),
-    isMostlyHistory: fields.has('history'),
-    jobs: Object.fromEntries(JOB_LISTS.map((name) => [name, items(name).flatMap(parseJob)])),
-  };
+  const itemsOf = (name: string): string[] => [...new Set(fields.get(name)?.split(',', ITEMS_MAX))];
+  const report: Partial<HealthReport> = Object.fromEntries(KEYS.map((key) => [key, PROPERTIES[key].parse(itemsOf)]));
+  return report as HealthReport;
 }
 
 /** Returns the nodes that respond to nothing, although the kernel accepts connections for their process. */
@@ -249,12 +242,74 @@ export function frozenNodes(reports: readonly HealthReport[]): Set<string> {
   return frozen;
 }
 
-function formatTaskSet({ node, set }: MissingTasks): string {
-  return formatJob({ namespace: node, name: set });
+/** A list whose items are spread over several fields. Each field's codec formats only the items that belong in it. */
+function grouped<Name extends string, Item>(
+  names: readonly Name[],
+  codecOf: (name: Name) => Codec<Item>,
+): Property<readonly Item[]> {
+  return {
+    format: (items) => names.map((name) => [name, items.flatMap((item) => codecOf(name).format(item) ?? [])]),
+    parse: (itemsOf) => names.flatMap((name) => itemsOf(name).flatMap((text) => codecOf(name).parse(text) ?? [])),
+  };
 }
 
-function formatJob({ namespace, name }: JobName): string {
-  return `${encodeName(namespace)}/${encodeName(name)}`;
+function list<Item>(name: string, codec: Codec<Item>): Property<readonly Item[]> {
+  return grouped([name], () => codec);
+}
+
+/** A record with one list for each field. */
+function lists<Name extends string, Item>(names: readonly Name[], codec: Codec<Item>) {
+  return {
+    format: (record: Partial<Record<Name, readonly Item[]>>) =>
+      names.flatMap((name) => list(name, codec).format(record[name] ?? [])),
+    parse: (itemsOf: (name: string) => readonly string[]) =>
+      Object.fromEntries(names.map((name) => [name, list(name, codec).parse(itemsOf)])) as Record<
+        Name,
+        readonly Item[]
+      >,
+  };
+}
+
+/** A field with one value, which is left out if it is `absent`. */
+function single<Value>(name: string, absent: Value, parse: (text: string) => Value | undefined): Property<Value> {
+  return {
+    format: (value) => [[name, value ? [String(value)] : []]],
+    parse: (itemsOf) =>
+      itemsOf(name)
+        .map(parse)
+        .find((value) => value !== undefined) ?? absent,
+  };
+}
+
+/** A record whose values are joined with `@`. Each has a check. */
+function joined<Key extends string>(checks: Record<Key, (text: string) => boolean>): Codec<Record<Key, string>> {
+  const keys = Object.keys(checks) as Key[];
+  const isValid = (item: Record<Key, string>): boolean => keys.every((key) => checks[key](item[key]));
+  return {
+    format: (item) => (isValid(item) ? keys.map((key) => item[key]).join('@') : undefined),
+    parse(text) {
+      const parts = text.split('@');
+      return [Object.fromEntries(keys.map((key, at) => [key, parts[at] ?? ''])) as Record<Key, string>].find(isValid);
+    },
+  };
+}
+
+/** A node and a name, in the form of a job. */
+function nodeWith<Key extends string>(
+  key: Key,
+  isValid = (_name: string) => true,
+): Codec<Record<Key | 'node', string>> {
+  return {
+    format: (item) => JOB.format({ namespace: item.node, name: item[key] }),
+    parse(text) {
+      const { namespace: node = '', name = '' } = JOB.parse(text) ?? {};
+      return isNodeId(node) && isValid(name) ? ({ node, [key]: name } as Record<Key | 'node', string>) : undefined;
+    },
+  };
+}
+
+function isAddress(text: string): boolean {
+  return ADDRESS.test(text);
 }
 
 function encodeName(name: string): string {
@@ -265,18 +320,4 @@ function encodeName(name: string): string {
     encoded = longer;
   }
   return encoded;
-}
-
-function parseJob(item: string): JobName[] {
-  try {
-    const [namespace = '', name] = item.split('/').map(decodeURIComponent);
-    return name === undefined ? [] : [{ namespace, name }];
-  } catch {
-    return [];
-  }
-}
-
-/** Anyone on the link can advertise any name and host. */
-function isWellFormed({ node, address }: DiscoveredNode): boolean {
-  return isNodeId(node) && ADDRESS.test(address);
 }

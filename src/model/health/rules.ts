@@ -254,7 +254,8 @@ function memberConditions(facts: ClusterFacts): Condition[] {
   const blockers: ProblemName[] = spareVoters(facts) < 0 ? ['DiskFull', 'DiskStalled'] : [];
   // The `nodes` line of `funkctl check` covers the voters too, whatever `--spare-voters` accepts.
   const missing = facts.members.filter((one) => isMissing(one) && (!one.isVoter || facts.survey !== undefined));
-  const [frozen, failed] = [namesOf(missing, (one) => one.isFrozen), namesOf(missing, (one) => !one.isFrozen)];
+  const frozen = namesOf(missing, (one) => one.isFrozen);
+  const failed = namesOf(missing, (one) => !one.isFrozen);
   return [
     ...about('MemberDown', failed),
     ...about('MemberDown', frozen, { reason: 'frozen' }),

@@ -56,7 +56,8 @@ const STATE_TEXTS: Readonly<Record<string, string>> = {
 /** A problem without an entry is described by its summary in the catalog. */
 const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Writer>>> = {
   healthy: ({ facts }) => {
-    const [voters, spare] = [votersOf(facts).length, spareVoters(facts)];
+    const voters = votersOf(facts).length;
+    const spare = spareVoters(facts);
     const text = `Operational: ${facts.shardCount === 0 ? 'there are no shards yet' : 'every shard is served'}.`;
     if (voters === 0) return text;
     if (spare > 0) return `${text} The cluster can tolerate ${spare} voter ${spare === 1 ? 'failure' : 'failures'}.`;
@@ -314,7 +315,8 @@ function machineSentences({ problem, nodes }: Condition, { facts: { members }, n
 
 function waitText({ facts, names, source: { node, waiting } = facts }: Context): string {
   const { reason, nodes = [] } = waiting ?? {};
-  const [self, awaited] = [names.nameOf(node), listNodes(nodes, names)];
+  const self = names.nameOf(node);
+  const awaited = listNodes(nodes, names);
   if (reason === 'conflict') return 'Another cluster has the same name. This requires manual intervention.';
   if (reason === 'space') return 'Nothing can be written, because the standalone etcd is full.';
   if (reason === 'leader')
@@ -330,7 +332,8 @@ function located({ facts, names, nodes: own }: Context, nodes: readonly string[]
   const members = new Map(facts.members.map((member) => [member.name, member]));
   const texts = nodes.map((node) => {
     const member: Partial<MemberFacts> = members.get(node) ?? {};
-    const [name, machine] = [names.nameOf(node), machineOf(member)];
+    const name = names.nameOf(node);
+    const machine = machineOf(member);
     if (machine === undefined) return name;
     return name !== node ? machine : member.hostName === undefined ? `${name} (${machine})` : `${name} on ${machine}`;
   });

@@ -62,7 +62,8 @@ export class DiscoveredPeers {
     for (const peer of listOutsiders(this.#discovery.peers(), view)) {
       const address = formatEndpoint(peer.endpoint);
       const isUnreachable = peer.isStranded || this.#isClosed(peer, now);
-      const [ours, theirs] = [view.clusterId, peer.clusterId];
+      const ours = view.clusterId;
+      const theirs = peer.clusterId;
       const pair = isUnreachable || !ours || !theirs || ours === theirs ? undefined : { ours, theirs, address };
       if (!isUnreachable && pair === undefined) continue;
       const key = `${peer.nodeId} ${address} ${pair?.theirs}`;

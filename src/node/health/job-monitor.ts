@@ -255,7 +255,8 @@ export class JobMonitor {
   }
 
   async #findOldestWaiting(prefix: string, before: QueueState | undefined): Promise<ListedId | undefined> {
-    const [claims, items] = [`${prefix}taken/`, `${prefix}items/`];
+    const claims = `${prefix}taken/`;
+    const items = `${prefix}items/`;
     const taken = new Set<string>();
     for (let key: Uint8Array | undefined = utf8(claims); key !== undefined;) {
       const { kvs }: RangeFound = await this.#range({ ...under(claims), key, keysOnly: true, limit: CLAIMS_PAGE_KEYS });

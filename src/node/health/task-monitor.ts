@@ -52,7 +52,8 @@ export class TaskMonitor {
     if (this.#handle.now() < this.#pollAt || view.kind === 'non-member') return;
     this.#pollAt = Number.POSITIVE_INFINITY;
     const declared = findDeclarations(view);
-    const [paused, undeclared]: [string[], string[]] = [[], []];
+    const paused: string[] = [];
+    const undeclared: string[] = [];
     try {
       for (const set of declared.keys()) if (await isSetPaused(this.#read, set)) paused.push(set);
       for (const set of view.role === 'Leader' ? await findSetsInStore(this.#read, POLLED_SETS_MAX) : []) {

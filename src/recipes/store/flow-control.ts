@@ -6,6 +6,7 @@
  * sent in order. The flows of one kind of recipe, such as all locks, form two *groups*, so that its reads do not wait
  * behind its writes. Groups take turns, and so do the flows in a group.
  */
+import { assert } from '../../base/assert.ts';
 
 /** The requests that a group may have in flight. A flow that has none in flight may use as many again. */
 export const REQUESTS_MAX = 64;
@@ -24,7 +25,7 @@ const ESTIMATES_MAX = 10_000;
 /** Matches `namespace/.kind/name/directory/`. */
 const RECIPE_KEY = /^.*?\/\.([a-z-]+)\/(?:[^/]*\/){0,2}/s;
 
-export interface Call {
+export interface FlowCall {
   readonly key: string;
   /** The size of the request. */
   readonly bytes: number;
@@ -98,7 +99,7 @@ function createWindows(): Windows {
   return { small: new ByteWindow(), uploads: new ByteWindow(), downloads: new ByteWindow() };
 }
 
-export class FlowControl<T extends Call> {
+export class FlowControl<T extends FlowCall> {
   readonly #now: () => number;
   /** The groups that have calls, in the order of their turns. */
   readonly #groups: Map<string, Group<T>> = new Map();
@@ -182,6 +183,7 @@ export class FlowControl<T extends Call> {
         if (bytes > SMALL_BYTES_MAX || this.#estimates.size > 0) this.#estimate(identify(call).name, bytes);
       },
       release: () => {
+        assert(group.requests > 0, 'a permit must be released only once, or the limits would stop holding');
         const tookMs = this.#now() - startedAt;
         for (const { flow, bytes, window } of charges) {
           window.release(bytes, tookMs);
@@ -221,7 +223,7 @@ export class FlowControl<T extends Call> {
   }
 }
 
-function classOf({ isWrite }: Call): CallClass {
+function classOf({ isWrite }: FlowCall): CallClass {
   return isWrite === true ? 'writes' : 'others';
 }
 
@@ -241,7 +243,7 @@ function apply<T>(charge: Charge<T>): Charge<T> {
  * Returns the group and the flow for a key. The application's own keys form one group. A directory and the keys in it
  * are different flows, so that a release does not wait behind the calls that join the same wait queue.
  */
-function identify({ key, isWrite }: Call): { readonly kind: string; readonly name: string } {
+function identify({ key, isWrite }: FlowCall): { readonly kind: string; readonly name: string } {
   const [directory = key.slice(0, key.lastIndexOf('/') + 1), kind = ''] = RECIPE_KEY.exec(key) ?? [];
   const name = directory.length === key.length ? directory : `${directory}*`;
   return isWrite === true ? { kind: `+${kind}`, name: `+${name}` } : { kind, name };

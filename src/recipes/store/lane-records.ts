@@ -13,14 +13,14 @@ import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction 
 import { decodeText, encodeText, getting, putting, unchanged } from './store.ts';
 import type { LaneWrite, Write } from './write-batches.ts';
 
-export interface Lane {
+export interface WriteLane {
   readonly key: string;
   readonly lease: LeaseId;
   revision: Revision;
 }
 
 /** If the transaction fails, its first results belong to `otherwise`, and its last result is the lane. */
-export function inLane(lane: Lane, number: number, write: Write): StoreTransaction {
+export function inLane(lane: WriteLane, number: number, write: Write): StoreTransaction {
   const { compares, operations, otherwise = [], pipeline } = write;
   const inTurn = turnCompares(lane, write);
   const failure = [...otherwise];
@@ -33,7 +33,7 @@ export function inLane(lane: Lane, number: number, write: Write): StoreTransacti
 }
 
 /** The same for a group (write-groups.ts). It succeeds if it is the write's turn, and its one result is the write's. */
-export function whenInTurn(lane: Lane, number: number, write: Write): StoreTransaction {
+export function whenInTurn(lane: WriteLane, number: number, write: Write): StoreTransaction {
   const { compares, operations, otherwise = [] } = write;
   const success = [...operations, recording(lane, `${number}:done`)];
   const failure = compares.length === 0 ? [] : [...otherwise, recording(lane, `${number}:failed`)];
@@ -42,7 +42,7 @@ export function whenInTurn(lane: Lane, number: number, write: Write): StoreTrans
 }
 
 /** Cancels the lane's transaction, unless it has been evaluated. The last result is the lane. */
-export function canceling({ key, lease, revision }: Lane): StoreTransaction {
+export function canceling({ key, lease, revision }: WriteLane): StoreTransaction {
   const success = [putting(key, encodeText('canceled'), lease), getting(key)];
   return { kind: 'txn', compares: [unchanged(key, revision)], success, failure: [getting(key)] };
 }
@@ -53,11 +53,11 @@ export function outcomeIn(value: Uint8Array): 'done' | 'failed' | 'canceled' {
   return text.endsWith(':failed') ? 'failed' : 'canceled';
 }
 
-function recording({ key, lease }: Lane, value: string): StoreOperation {
+function recording({ key, lease }: WriteLane, value: string): StoreOperation {
   return putting(key, encodeText(value), lease);
 }
 
-function turnCompares({ key, revision }: Lane, { pipeline }: Write): StoreCompare[] {
+function turnCompares({ key, revision }: WriteLane, { pipeline }: Write): StoreCompare[] {
   return [unchanged(key, revision), ...(pipeline?.after.flatMap(wasEvaluated) ?? [])];
 }
 

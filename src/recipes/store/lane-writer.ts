@@ -1,9 +1,10 @@
 /** Wraps a transport so that each write takes effect at most once, however often it is retried (lane-records.ts). */
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
+import { assert } from '../../base/assert.ts';
 import type { LeaseId, Revision, StoreTransaction } from '../../model/kv/kv.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { StoreRefusedError } from '../errors.ts';
-import { canceling, inLane, type Lane, outcomeIn, whenInTurn } from './lane-records.ts';
+import { canceling, inLane, type WriteLane, outcomeIn, whenInTurn } from './lane-records.ts';
 import { firstIn, isLeaseNotFound, isNoSpace, reading, type Store, type TxnResult } from './store.ts';
 import type { Committed, LaneWrite, Write, Writer } from './write-batches.ts';
 import { WriteGroups } from './write-groups.ts';
@@ -33,7 +34,7 @@ export class LaneWriter implements Writer {
   readonly #lease: LaneLease;
   readonly #groups: WriteGroups;
   /** The lanes that no write is using. */
-  readonly #lanes: Lane[] = [];
+  readonly #lanes: WriteLane[] = [];
   #writeCount = 0;
 
   constructor(store: Store, timers: Timers, lease: LaneLease) {
@@ -52,12 +53,14 @@ export class LaneWriter implements Writer {
     }
     // The most recently used lanes come last, because writes that are in flight may still compare them.
     const lane = this.#lanes.shift() ?? { key: this.#lease.newLane(), lease: this.#lease.id, revision: 0 };
+    const { revision } = lane;
     this.#writeCount += 1;
     const sent = { lane: lane.key, number: this.#writeCount, isEvaluated: false };
     write.pipeline?.onSent(sent);
     const committed = await (write.pipeline?.needsGroup === true
       ? this.#sendInGroup(lane, sent, write)
       : this.#sendAlone(lane, sent, write));
+    assert(lane.revision === revision, 'a lane must serve one write at a time, or a retry could be applied twice');
     sent.isEvaluated = committed.succeeded || committed.isFailureRecorded === true;
     lane.revision = committed.revision;
     this.#lease.onWritten(lane.key, lane.revision);
@@ -65,7 +68,7 @@ export class LaneWriter implements Writer {
     return committed;
   }
 
-  async #sendInGroup(lane: Lane, sent: LaneWrite, write: Write): Promise<Committed> {
+  async #sendInGroup(lane: WriteLane, sent: LaneWrite, write: Write): Promise<Committed> {
     const after = write.pipeline?.after ?? [];
     const outcome = await this.#groups.add(sent, after, whenInTurn(lane, sent.number, write));
     if (outcome.kind === 'evaluated') return outcome.committed;
@@ -75,7 +78,12 @@ export class LaneWriter implements Writer {
     return { succeeded: false, revision: lane.revision, results: [] };
   }
 
-  async #sendAlone(lane: Lane, { number }: LaneWrite, write: Write, doubt?: OutcomeUnknownError): Promise<Committed> {
+  async #sendAlone(
+    lane: WriteLane,
+    { number }: LaneWrite,
+    write: Write,
+    doubt?: OutcomeUnknownError,
+  ): Promise<Committed> {
     const isPipelined = write.pipeline?.isAlone === false;
     const createsKey = write.operations.some((one) => one.kind === 'put' && one.lease === this.#lease.id);
     const transaction = inLane(lane, number, write);
@@ -98,7 +106,7 @@ export class LaneWriter implements Writer {
    * delayed copy of the grant could also recreate the timer, and a delayed copy of the write would then succeed.
    * Rejects with the refusal once the write is canceled.
    */
-  async #cancelRefused(lane: Lane, doubt: OutcomeUnknownError, createsKey: boolean): Promise<TxnResult> {
+  async #cancelRefused(lane: WriteLane, doubt: OutcomeUnknownError, createsKey: boolean): Promise<TxnResult> {
     const response = await this.#untilResponse(canceling(lane), { createsKey }, doubt);
     const stored = firstIn(response.results.at(-1));
     if (stored !== undefined && outcomeIn(stored.value) === 'canceled') throw doubt.cause;
@@ -109,7 +117,7 @@ export class LaneWriter implements Writer {
    * etcd applies the writes that take it over its quota, and reports them as refused. For such a write, this returns
    * the response that a retry would get.
    */
-  async #findApplied(lane: Lane): Promise<TxnResult | undefined> {
+  async #findApplied(lane: WriteLane): Promise<TxnResult | undefined> {
     const { revision, kvs } = await this.#store.read(reading(lane.key)).catch((cause: unknown) => {
       throw new OutcomeUnknownError('the store is full, and did not report whether it applied the write', { cause });
     });
@@ -122,7 +130,7 @@ export class LaneWriter implements Writer {
   }
 
   /** Finds out why a write's conditions failed. The result has the lane's current revision. */
-  async #resolveFailure(lane: Lane, { results, isRepeated }: TxnResult, createsKey: boolean): Promise<Committed> {
+  async #resolveFailure(lane: WriteLane, { results, isRepeated }: TxnResult, createsKey: boolean): Promise<Committed> {
     let stored = firstIn(results.at(-1));
     if (isRepeated && (stored?.modRevision ?? 0) === lane.revision) {
       // A delayed copy of the write could still arrive when its conditions hold, so change the lane first.

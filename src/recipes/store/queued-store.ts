@@ -8,7 +8,7 @@ import type { WatchRequest } from '../../model/kv/store-request.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { StoreRefusedError } from '../errors.ts';
-import { type Call, FlowControl, type Permit } from './flow-control.ts';
+import { type FlowCall, FlowControl, type Permit } from './flow-control.ts';
 import {
   type Caller,
   decodeText,
@@ -36,7 +36,7 @@ import { type Committed, newBatch, type PendingWrite, sendBatch, type Write, typ
  */
 const STARTS_PER_TURN = 16;
 
-interface Request<T> extends Call {
+interface Request<T> extends FlowCall {
   readonly limitMs: number;
   readonly caller?: Caller | undefined;
   send(limitMs: number): Promise<T>;

@@ -4,7 +4,7 @@
  */
 import type { KvResult, Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
 import { StoreRefusedError } from '../errors.ts';
-import type { Call, Permit } from './flow-control.ts';
+import type { FlowCall, Permit } from './flow-control.ts';
 import { type Caller, responseBytes } from './store.ts';
 
 /** etcd allows 128 comparisons and operations. The rest is left for duplicate detection and nested transactions. */
@@ -65,7 +65,7 @@ export interface Writer {
   send(write: Write): Promise<Committed>;
 }
 
-export interface PendingWrite extends Call {
+export interface PendingWrite extends FlowCall {
   readonly isWrite: true;
   readonly write: Write;
   readonly writer: Writer;
@@ -97,7 +97,7 @@ export function newBatch(): (pending: PendingWrite, bytes: number) => boolean {
 }
 
 /** Sends the writes of one batch, and settles each of them. Never rejects. */
-export function sendBatch(members: readonly PendingWrite[], permit: Permit<Call>): Promise<void> {
+export function sendBatch(members: readonly PendingWrite[], permit: Permit<FlowCall>): Promise<void> {
   // Releases come first, so that a waiter that joins in the same batch finds the lock free, and needs no watch.
   const rank = ({ write }: PendingWrite): number => (write.isIdempotent === true ? 0 : 1);
   return settle(
@@ -106,7 +106,7 @@ export function sendBatch(members: readonly PendingWrite[], permit: Permit<Call>
   );
 }
 
-async function settle(members: readonly PendingWrite[], permit: Permit<Call>): Promise<void> {
+async function settle(members: readonly PendingWrite[], permit: Permit<FlowCall>): Promise<void> {
   try {
     const committed = await (members[0] as PendingWrite).writer.send(combine(members));
     const { succeeded, results } = committed;
@@ -133,7 +133,7 @@ async function settle(members: readonly PendingWrite[], permit: Permit<Call>): P
  * The halves are sent one after the other, to keep the order of the calls. Releases need no order, and would take
  * hundreds of round trips, because all of their comparisons fail when they are retried after a lost response.
  */
-async function split(members: readonly PendingWrite[], permit: Permit<Call>): Promise<void> {
+async function split(members: readonly PendingWrite[], permit: Permit<FlowCall>): Promise<void> {
   const releases = members.filter(({ write }) => write.isIdempotent === true);
   const others = members.filter(({ write }) => write.isIdempotent !== true);
   const half = members.length >> 1;

@@ -31,7 +31,7 @@ import {
   type RouteReason,
 } from '../shared/route-headers.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
-import { wasNotAccepted } from '../../io/channels/resendable-call.ts';
+import { type ChannelCall, wasNotAccepted } from '../../io/channels/resendable-call.ts';
 import { remainingMsUntil } from '../../io/deadlines.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { Grpc } from './grpc-module.ts';
@@ -40,9 +40,8 @@ import type { OwnerChannels } from './owner-channels.ts';
 import { isRetryableReason, retryBackoffMs, IMMEDIATE_REDIRECTS_MAX } from './retry-rules.ts';
 import type { RequestQueue } from '../shared/request-queue.ts';
 
-export type Call = ReturnType<ChannelInterface['createCall']>;
-type Listener = Parameters<Call['start']>[1];
-type MessageContext = Parameters<Call['sendMessageWithContext']>[0];
+type Listener = Parameters<ChannelCall['start']>[1];
+type MessageContext = Parameters<ChannelCall['sendMessageWithContext']>[0];
 
 export interface ShardCallHost {
   /** The application's copy of grpc-js. */
@@ -61,7 +60,7 @@ export interface ShardCallHost {
 export interface ShardCallRequest {
   readonly method: string;
   readonly deadline: Deadline;
-  readonly start: (channel: ChannelInterface) => Call;
+  readonly start: (channel: ChannelInterface) => ChannelCall;
   /**
    * Returns the interceptor's information about a call, or undefined if the call did not pass through the interceptor.
    */
@@ -88,7 +87,7 @@ const BUFFERED_BYTES_MAX = 1024 * 1024;
 /** The maximum time to wait for a channel to connect. A change in the cluster ends the wait early. */
 const CONNECT_TIMEOUT_MS = 3_000;
 
-export class ShardCall implements Call {
+export class ShardCall implements ChannelCall {
   readonly #host: ShardCallHost;
   readonly #request: ShardCallRequest;
   #metadata: Metadata = new Metadata();
@@ -114,7 +113,7 @@ export class ShardCall implements Call {
   #isEndSent = false;
   #isHalfClosed = false;
   #readsWanted = 0;
-  #inner: Call | undefined;
+  #inner: ChannelCall | undefined;
   #isOver = false;
   #isCancelled = false;
   #failures = 0;
@@ -193,7 +192,7 @@ export class ShardCall implements Call {
     return this.#inner?.getCallNumber() ?? 0;
   }
 
-  getAuthContext(): ReturnType<Call['getAuthContext']> {
+  getAuthContext(): ReturnType<ChannelCall['getAuthContext']> {
     return this.#inner?.getAuthContext() ?? null;
   }
 
@@ -366,7 +365,7 @@ export class ShardCall implements Call {
     this.#inner.halfClose();
   }
 
-  #listenerFor(target: Target, inner: Call): Listener {
+  #listenerFor(target: Target, inner: ChannelCall): Listener {
     const held: (() => void)[] = [];
     let hasDelivered = false;
     const deliver = (part: () => void): void => {

@@ -16,13 +16,14 @@ import {
 } from '@grpc/grpc-js';
 import type { Random } from '../../base/random.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
+import type { ChannelCall } from '../../io/channels/resendable-call.ts';
 import { remainingMsUntil } from '../../io/deadlines.ts';
 import type { ClusterSource } from '../../model/node/cluster-source.ts';
 import { type GrpcModule, grpcModuleOf } from './grpc-module.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { OwnerChannels } from './owner-channels.ts';
 import { OWNER_WAIT_TIMEOUT_MS, queueFor } from './retry-rules.ts';
-import { type Call, type CallFacts, ShardCall, type ShardCallHost } from './shard-call.ts';
+import { type CallFacts, ShardCall, type ShardCallHost } from './shard-call.ts';
 
 /**
  * Returns the shard for a request. It must use the same function as the service, such as
@@ -198,10 +199,10 @@ class ShardChannel implements ChannelInterface {
     host: string | null | undefined,
     parent: unknown,
     flags: unknown,
-  ): Call {
+  ): ChannelCall {
     if (this.#isClosed) throw new Error('the channel has been closed');
     type Arguments = Parameters<ChannelInterface['createCall']>;
-    const start = (channel: ChannelInterface): Call =>
+    const start = (channel: ChannelInterface): ChannelCall =>
       channel.createCall(method, deadline, host, parent as Arguments[3], flags as Arguments[4]);
     return new ShardCall(this.#host, { method, deadline, start, factsOf: (metadata) => factsOf.get(metadata) });
   }

@@ -28,7 +28,8 @@ export function listKeys(request: ListRequest): Promise<ListPage<KeyRow | Direct
     countsKeys: find === '',
   };
   return readPage<KeyRow | DirectoryRow>(request, rules, async ({ id, kv: { modRevision, version, lease } }) => {
-    const [name, bytes] = [displayed(id), toBytes(id)];
+    const name = displayed(id);
+    const bytes = toBytes(id);
     if (directoryOf(id) === id) return { kind: 'directory', name, count: await countKeys(store, prefixRange(bytes)) };
     const keyBase64 = bytes.toString('base64');
     return { kind: 'key', name, keyBase64, modRevision, version, lease: leaseText(lease ?? NO_LEASE) };

@@ -68,7 +68,10 @@ export async function readPage<Row>(
   const isBeforeExact = !earlier || rules.countsKeys || (await scan(request, earlier, rules, countEarlier)) === '';
 
   const items: FoundItem[] = [];
-  let [after, bytes, last, next] = [0, 0, '', ''];
+  let after = 0;
+  let bytes = 0;
+  let last = '';
+  let next = '';
   const stoppedAt = await scan(request, rest, rules, (key, kv) => {
     const id = newItem(key, kv);
     if (id === undefined) return true;

@@ -3,7 +3,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import {
   ALL_SERVICE_TYPES,
   type DnsRecord,
-  type Identity,
+  type AdvertisedIdentity,
   keyOfRecord,
   LEGACY_TTL_S,
   buildServiceRecords,
@@ -35,7 +35,7 @@ const SERVICE_TYPE_POINTER: DnsRecord = {
 export class Announcement {
   readonly #services: readonly ServiceRecords[];
 
-  constructor(identity: Identity, endpoints: AnnouncedEndpoints) {
+  constructor(identity: AdvertisedIdentity, endpoints: AnnouncedEndpoints) {
     // Endpoints with the same host share one address record.
     const addresses = new Map<string, DnsRecord>();
     this.#services = (Object.entries(endpoints) as [ServiceKind, Endpoint | undefined][]).flatMap(

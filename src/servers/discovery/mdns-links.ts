@@ -17,7 +17,7 @@ import {
   type InterfaceScope,
 } from './links.ts';
 import { type MdnsDrops, type MdnsListener, type MdnsSide, MdnsSocket, noDrops } from './mdns-socket.ts';
-import { type DnsRecord, type Identity, offerName } from './records.ts';
+import { type DnsRecord, type AdvertisedIdentity, offerName } from './records.ts';
 
 export interface LinksListener extends MdnsListener {
   /**
@@ -45,7 +45,7 @@ export interface LinksOptions {
 }
 
 /** A node's offer to meet its peers at any of these local addresses. */
-export interface MoveOffer extends Identity {
+export interface MoveOffer extends AdvertisedIdentity {
   readonly addresses: readonly string[];
 }
 

@@ -18,7 +18,7 @@ import type { Sighting } from './network-choice.ts';
 import {
   announcedClusterId,
   type DnsRecord,
-  type Identity,
+  type AdvertisedIdentity,
   parseInstanceLabel,
   parseOffer,
   type ServiceKind,
@@ -67,14 +67,14 @@ interface Offer {
 }
 
 export class OtherNetworks {
-  readonly #identity: Identity;
+  readonly #identity: AdvertisedIdentity;
   /** The records received on interfaces that do not have our address, keyed by interface. */
   readonly #foreignTables: Map<string, ServiceTable> = new Map();
   readonly #offers: Map<string, Offer> = new Map();
   readonly #seen: Set<string> = new Set();
   #unreported: StrandedNode[] = [];
 
-  constructor(identity: Identity) {
+  constructor(identity: AdvertisedIdentity) {
     this.#identity = identity;
   }
 

@@ -59,7 +59,7 @@ export interface SrvData {
   readonly weight: number;
 }
 
-export interface Identity {
+export interface AdvertisedIdentity {
   readonly clusterName: string;
   readonly nodeId: string;
   /** The cluster that the node belongs to, once it has one. */
@@ -76,7 +76,7 @@ export interface ServiceRecords {
 }
 
 /** Returns `<cluster>_<kind>_<id>`, a single label of at most 63 bytes. */
-export function instanceLabel(identity: Identity, kind: ServiceKind): string {
+export function instanceLabel(identity: AdvertisedIdentity, kind: ServiceKind): string {
   return `${identity.clusterName}_${kind}_${identity.nodeId}`;
 }
 
@@ -124,7 +124,7 @@ function valueIn(text: readonly string[], prefix: string): string | undefined {
  * Returns the name that a node adds to its queries to offer to move to the link on which they are sent. No record has
  * this name, so other responders ignore it.
  */
-export function offerName({ clusterName, nodeId }: Identity): string {
+export function offerName({ clusterName, nodeId }: AdvertisedIdentity): string {
   return `${clusterName}_move_${nodeId}.${SERVICE_TYPE}`;
 }
 
@@ -135,7 +135,11 @@ export function parseOffer(name: string, clusterName: string): string | undefine
   return label?.startsWith(prefix) === true ? label.slice(prefix.length) : undefined;
 }
 
-export function buildServiceRecords(identity: Identity, kind: ServiceKind, endpoint: Endpoint): ServiceRecords {
+export function buildServiceRecords(
+  identity: AdvertisedIdentity,
+  kind: ServiceKind,
+  endpoint: Endpoint,
+): ServiceRecords {
   const name = `${instanceLabel(identity, kind)}.${SERVICE_TYPE}`;
   const family = isIP(endpoint.host);
   const target = family === 0 ? endpoint.host : hostName(identity, endpoint.host);
@@ -172,7 +176,7 @@ export function buildServiceRecords(identity: Identity, kind: ServiceKind, endpo
  * withdraw the address for all of them. The digest distinguishes names that differ only in characters that are invalid
  * in host names.
  */
-function hostName(identity: Identity, address: string): string {
+function hostName(identity: AdvertisedIdentity, address: string): string {
   const digest = hash('sha256', `${identity.clusterName}\0${identity.nodeId}\0${address}`, 'hex');
   const readable = identity.nodeId.replace(/[^A-Za-z0-9-]/g, '-').slice(0, 40);
   return `${readable}-${digest.slice(0, 8)}.local`;

@@ -5,16 +5,16 @@
  */
 import type { Metadata, ServerInterceptingCall, ServerInterceptingCallInterface } from '@grpc/grpc-js';
 
-export type Call = ServerInterceptingCallInterface;
-export type CallListener = Parameters<Call['start']>[0];
+export type NextCall = ServerInterceptingCallInterface;
+export type CallListener = Parameters<NextCall['start']>[0];
 
-export class InterceptedCall implements Call, CallListener {
+export class InterceptedCall implements NextCall, CallListener {
   /** The call that is closer to the network. */
-  protected readonly inner: Call;
+  protected readonly inner: NextCall;
   /** It is undefined once the call has ended, so that nothing that was waiting reaches the handler. */
   #listener: CallListener | undefined;
 
-  constructor(inner: Call) {
+  constructor(inner: NextCall) {
     this.inner = inner;
   }
 
@@ -24,7 +24,7 @@ export class InterceptedCall implements Call, CallListener {
 
   /** grpc-js declares that an interceptor returns its class, but uses only the interface. */
   asResult(): ServerInterceptingCall {
-    return this as Call as ServerInterceptingCall;
+    return this as NextCall as ServerInterceptingCall;
   }
 
   start(listener: CallListener): void {
@@ -59,7 +59,7 @@ export class InterceptedCall implements Call, CallListener {
     this.inner.sendMessage(message, onSent);
   }
 
-  sendStatus(status: Parameters<Call['sendStatus']>[0]): void {
+  sendStatus(status: Parameters<NextCall['sendStatus']>[0]): void {
     this.inner.sendStatus(status);
   }
 
@@ -71,7 +71,7 @@ export class InterceptedCall implements Call, CallListener {
     return this.inner.getPeer();
   }
 
-  getDeadline(): ReturnType<Call['getDeadline']> {
+  getDeadline(): ReturnType<NextCall['getDeadline']> {
     return this.inner.getDeadline();
   }
 
@@ -79,15 +79,15 @@ export class InterceptedCall implements Call, CallListener {
     return this.inner.getHost();
   }
 
-  getAuthContext(): ReturnType<Call['getAuthContext']> {
+  getAuthContext(): ReturnType<NextCall['getAuthContext']> {
     return this.inner.getAuthContext();
   }
 
-  getConnectionInfo(): ReturnType<Call['getConnectionInfo']> {
+  getConnectionInfo(): ReturnType<NextCall['getConnectionInfo']> {
     return this.inner.getConnectionInfo();
   }
 
-  getMetricsRecorder(): ReturnType<Call['getMetricsRecorder']> {
+  getMetricsRecorder(): ReturnType<NextCall['getMetricsRecorder']> {
     return this.inner.getMetricsRecorder();
   }
 }

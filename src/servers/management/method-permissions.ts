@@ -12,7 +12,7 @@ import { type Caller, type AccessRequirement, isPublic, type Refusal } from '../
 import { findPolicy, indexByMethod, type Permission } from '../../api/management/methods.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
-import { type Call, InterceptedCall } from './intercepted-call.ts';
+import { type NextCall, InterceptedCall } from './intercepted-call.ts';
 
 /** The standard gRPC services have no generated types, so they are not in the method table. */
 const STANDARD_METHODS: ReadonlyMap<string, Permission | 'status'> = indexByMethod<Permission | 'status'>({
@@ -68,7 +68,7 @@ export async function authorizeMethod(
   return refusal;
 }
 
-function mayRefuse(access: AccessControl, need: AccessRequirement, call: Call): boolean {
+function mayRefuse(access: AccessControl, need: AccessRequirement, call: NextCall): boolean {
   if (access.isEnforced) return true;
   return !isPublic(need) && access.isRestricted({ address: call.getPeer(), identity: undefined });
 }
@@ -79,7 +79,7 @@ const AUTHORIZED_MS = 250;
 /** What all calls of one method share. */
 interface Guard {
   readonly access: AccessControl;
-  readonly callerOf: (call: Call, metadata: Metadata) => Caller;
+  readonly callerOf: (call: NextCall, metadata: Metadata) => Caller;
   readonly reportFailure: ReportFailure;
   readonly path: string;
   readonly requestStream: boolean;
@@ -92,7 +92,7 @@ class GuardedCall extends InterceptedCall {
   #caller: Caller | undefined;
   #authorizedAt = 0;
 
-  constructor(call: Call, guard: Guard) {
+  constructor(call: NextCall, guard: Guard) {
     super(call);
     this.#guard = guard;
   }

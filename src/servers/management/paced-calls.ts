@@ -15,7 +15,7 @@ import { RetainedCertificate } from '../../io/tls/retained-certificate.ts';
 import type { PresentedCertificate } from '../../io/tls/tls-identity.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import type { CallCounts } from './call-counts.ts';
-import { type Call, InterceptedCall } from './intercepted-call.ts';
+import { type NextCall, InterceptedCall } from './intercepted-call.ts';
 import { peerText } from './peer-text.ts';
 
 /** While this many requests and responses are waiting, a connection that already has one of them gets no more. */
@@ -35,7 +35,7 @@ interface Connection {
   /** It is undefined with a version of grpc-js whose calls have no `stream` field. */
   readonly session: Http2Session | undefined;
   /** grpc-js would parse the client's certificate again for every call, although it cannot change. */
-  readonly authContext: ReturnType<Call['getAuthContext']>;
+  readonly authContext: ReturnType<NextCall['getAuthContext']>;
   /** The client's address, as `peerText` formats it. */
   readonly peer: string;
   isProbing: boolean;
@@ -60,7 +60,7 @@ interface Port {
 class ConnectedCall extends InterceptedCall {
   protected readonly connection: Connection;
 
-  constructor(call: Call, connection: Connection) {
+  constructor(call: NextCall, connection: Connection) {
     super(call);
     this.connection = connection;
   }
@@ -90,7 +90,7 @@ class PacedCall extends ConnectedCall {
   readonly #method: Method;
   #queues: Queues;
 
-  constructor(call: Call, connection: Connection, port: Port, method: Method) {
+  constructor(call: NextCall, connection: Connection, port: Port, method: Method) {
     super(call, connection);
     this.#port = port;
     this.#method = method;
@@ -169,7 +169,7 @@ export class PacedCalls {
     return new PacedCall(call, connection, this.#port, method).asResult();
   };
 
-  #connectionOf(call: Call): Connection {
+  #connectionOf(call: NextCall): Connection {
     const session = (call as { readonly stream?: ServerHttp2Stream }).stream?.session;
     let connection = this.#connections.get(session ?? call);
     if (connection === undefined) {
@@ -182,7 +182,7 @@ export class PacedCalls {
   }
 }
 
-function retainedAuthContext(call: Call): Connection['authContext'] {
+function retainedAuthContext(call: NextCall): Connection['authContext'] {
   const context = call.getAuthContext();
   if (context.sslPeerCertificate === undefined) return context;
   // The handlers use only the fields of a `PresentedCertificate`.

@@ -46,7 +46,8 @@ export function scrapeTargets(view: NodeView, endpoint?: string): ScrapeTarget[]
 
 /** A node serves its metrics on its HTTP port, whatever its application publishes. Other members choose their address. */
 function ownMetricsAddress(tags: ReadonlyMap<string, string>): string | undefined {
-  const [http, metrics] = [ownHttpAddress(tags), tags.get(TAG_EP_METRICS)];
+  const http = ownHttpAddress(tags);
+  const metrics = tags.get(TAG_EP_METRICS);
   return KINDS.includes(tags.get(TAG_ROLE) ?? '') ? (http ?? metrics) : (metrics ?? http);
 }
 

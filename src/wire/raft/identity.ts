@@ -16,7 +16,7 @@ import { FormatFault, catchFormatFault } from './format-fault.ts';
 
 const IDENTITY_FORMAT_VERSION = 1;
 
-export interface Identity {
+export interface DataIdentity {
   readonly nodeId: NodeId;
   readonly dataId: DataId;
   /** The creation time in Unix milliseconds. */
@@ -25,7 +25,7 @@ export interface Identity {
 
 const FILE_BYTES_MAX = 4096;
 
-export function encodeIdentity(identity: Identity): Uint8Array {
+export function encodeIdentity(identity: DataIdentity): Uint8Array {
   return encodeLines([
     ['funknode-identity', String(IDENTITY_FORMAT_VERSION)],
     ['node', identity.nodeId],
@@ -38,7 +38,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
  * Decodes the `IDENTITY` file. Returns `newer` if the file is intact, but a later version wrote it in a format that
  * this version cannot read.
  */
-export function decodeIdentity(bytes: Uint8Array): Identity | FormatFault | 'newer' {
+export function decodeIdentity(bytes: Uint8Array): DataIdentity | FormatFault | 'newer' {
   const lines = decodeLines(bytes);
   if (lines instanceof FormatFault) return lines;
   const version = Number(lines.get('funknode-identity'));

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as fc from 'fast-check';
-import type { Call } from '../../../src/io/grpc/call.ts';
+import type { Http2Call } from '../../../src/io/grpc/call.ts';
 import type { GrpcCall } from '../../../src/io/grpc/grpc-call.ts';
 import { FLAG, FRAME, PREFACE, SETTING } from '../../../src/io/grpc/http2/protocol.ts';
 import { budget } from '../../budget.ts';
@@ -106,7 +106,7 @@ describe('random frames', () => {
           const check = (one: GrpcCall, text: Uint8Array): void => {
             const count = received.get(one) ?? 0;
             received.set(one, count + 1);
-            const expected = splitMessages(sent.get((one as Call).id) ?? Buffer.alloc(0))[count];
+            const expected = splitMessages(sent.get((one as Http2Call).id) ?? Buffer.alloc(0))[count];
             if (!acts.some(({ what }) => what === 'garbage'))
               assert.equal(Buffer.from(text).toString('latin1'), expected);
           };

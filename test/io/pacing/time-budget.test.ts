@@ -7,7 +7,7 @@ import { connect as connectTls, createSecureContext } from 'node:tls';
 import { PacedInput } from '../../../src/io/grpc/paced-input.ts';
 import { JobQueues } from '../../../src/io/pacing/job-queues.ts';
 import { exemptFromThrottle } from '../../../src/io/pacing/read-throttle.ts';
-import { Lane, noteInput } from '../../../src/io/pacing/time-budget.ts';
+import { WorkLane, noteInput } from '../../../src/io/pacing/time-budget.ts';
 import { TcpListener } from '../../../src/io/transport/tcp-listener.ts';
 import { until } from '../../support/until.ts';
 import { rootTls } from '../tls/secured-data.ts';
@@ -64,7 +64,7 @@ it('counts the work that follows an awaited turn', async () => {
 });
 
 it('gives a client with small packets as many bytes per turn as one with large packets', async () => {
-  const lane = new Lane();
+  const lane = new WorkLane();
   lane.add({ step: () => undefined });
   const received = { large: 0, small: 0 };
   let largeBefore = 0;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  type Call,
+  type FlowCall,
   FlowControl,
   type Permit,
   REQUESTS_MAX,
@@ -13,15 +13,15 @@ const MB = 1_000_000;
 
 class Flows {
   now = 0;
-  readonly control: FlowControl<Call> = new FlowControl(() => this.now);
+  readonly control: FlowControl<FlowCall> = new FlowControl(() => this.now);
 
   add(count: number, key: (at: number) => string, bytes = 10): void {
     for (let at = 0; at < count; at++) this.control.enqueue({ key: key(at), bytes });
   }
 
   /** Starts all requests that can be sent. */
-  start(): Permit<Call>[] {
-    const started: Permit<Call>[] = [];
+  start(): Permit<FlowCall>[] {
+    const started: Permit<FlowCall>[] = [];
     for (let permit = this.control.next(); permit !== undefined; permit = this.control.next()) started.push(permit);
     return started;
   }
@@ -35,7 +35,7 @@ class Flows {
   }
 }
 
-const keysOf = (permits: readonly Permit<Call>[]): unknown[] => permits.map(({ calls }) => calls[0]?.key);
+const keysOf = (permits: readonly Permit<FlowCall>[]): unknown[] => permits.map(({ calls }) => calls[0]?.key);
 
 describe('flow control', () => {
   it('lets a read pass writes that have filled their window', () => {

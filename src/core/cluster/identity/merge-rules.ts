@@ -101,7 +101,8 @@ function isClosedTo(one: Party, other: Party): boolean {
 }
 
 function mayYield(one: Party, other: Party): boolean {
-  const [ours, theirs] = [one.profile?.layout, other.profile?.layout];
+  const ours = one.profile?.layout;
+  const theirs = other.profile?.layout;
   // A cluster without data would join the other one automatically, and its application's keys would change shards.
   const wouldRehash = one.profile?.contents === 'shards' && Boolean(ours && theirs) && ours !== theirs;
   return !isEstablished(one) && !isClosedTo(one, other) && !wouldRehash;

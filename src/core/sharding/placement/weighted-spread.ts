@@ -82,13 +82,12 @@ function* groupShards({ movable, costs, allowedFor }: WeightedSpread): Sliced<Gr
     const shard = movable[i] as number;
     const allowed = allowedFor(shard);
     const cost = costs?.[shard] ?? 1;
-    const similar = byRules.getOrInsertComputed(allowed, () => ({
-      choices: allowed.reduce((sum, bit) => sum + bit),
-      byCost: new Map<number, Group>(),
-    }));
-    similar.byCost
-      .getOrInsertComputed(cost, () => ({ cost, allowed, shards: [], holdings: new Map() }))
-      .shards.push(shard);
+    const known = byRules.get(allowed);
+    const similar = known ?? { choices: allowed.reduce((sum, bit) => sum + bit), byCost: new Map<number, Group>() };
+    if (known === undefined) byRules.set(allowed, similar);
+    const group = similar.byCost.get(cost);
+    if (group === undefined) similar.byCost.set(cost, { cost, allowed, shards: [shard], holdings: new Map() });
+    else group.shards.push(shard);
     return (group === undefined ? 200 : 20) + (known === undefined ? allowed.length : 0);
   });
   return [...byRules.values()]

@@ -81,7 +81,8 @@ export function TasksView(): JSX.Element {
 /** `total` is the number of tasks in the set. */
 function TaskList({ set, total }: { readonly set: string; readonly total: number | undefined }): JSX.Element {
   const route = useRoute();
-  const [key, search] = [route.query.get('from') ?? '', route.query.get('search') ?? ''];
+  const key = route.query.get('from') ?? '';
+  const search = route.query.get('search') ?? '';
   const onlyFailing = route.query.has('failing');
   const withCount = search !== '' || onlyFailing;
   const polled = useTasksCall<Tasks>('ListTasks', { set, key, limit: PAGE_ROWS, search, onlyFailing, withCount });

@@ -5,7 +5,7 @@
 import { type handleServerStreamingCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import type { WatchRequest__Output } from '../../../gen/funk/v1/WatchRequest.ts';
 import type { WatchResponse } from '../../../gen/funk/v1/WatchResponse.ts';
-import { Lane, type Task } from '../../../io/pacing/time-budget.ts';
+import { WorkLane, type Task } from '../../../io/pacing/time-budget.ts';
 import type { ShardMap } from '../../../model/shards/shard-map.ts';
 import { StoppedError } from '../../../api/handle-errors.ts';
 import { StreamLimitError } from '../../../api/management/errors.ts';
@@ -20,7 +20,7 @@ const METHOD = 'funk.v1.Node/Watch';
 /** A client that stops reading for this long is disconnected. */
 const STALLED_MS_MAX = 30_000;
 
-const UPDATES: Lane = new Lane();
+const UPDATES: WorkLane = new WorkLane();
 
 type WatchCall = ServerWritableStream<WatchRequest__Output, WatchResponse>;
 

@@ -224,10 +224,8 @@ export class SetReader {
     };
     const keys = await readKeys('config', TASK_LIST_MAX + 1);
     const last = keys.splice(TASK_LIST_MAX).length > 0 ? keys.at(-1) : undefined;
-    const [areAllPaused, paused] = [
-      (await this.readStore('paused')) !== undefined,
-      new Set(await readKeys('paused', 0, last)),
-    ];
+    const areAllPaused = (await this.readStore('paused')) !== undefined;
+    const paused = new Set(await readKeys('paused', 0, last));
     return { tasks: keys.map((key) => this.#storedRow(key, areAllPaused || paused.has(key))), nextKey: last ?? '' };
   }
 
