@@ -13,7 +13,7 @@
  * quarantine/ data that was set aside; the program never deletes it
  * ```
  */
-import { createHash, randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { memberId } from '../../model/ids.ts';
@@ -33,7 +33,7 @@ import {
   encodeAbandonedClusters,
   encodeIdentity,
 } from '../../wire/raft/identity.ts';
-import type { Identity } from '../../wire/raft/identity.ts';
+import type { DataIdentity } from '../../wire/raft/identity.ts';
 import { parseSegmentFileName } from '../../wire/raft/segment.ts';
 import { isBorrowed, unmarkBorrowed } from './borrowed-directory.ts';
 import { finishMovingAside, moveDataAside } from './quarantine.ts';
@@ -56,7 +56,7 @@ import { randomHex } from './node-storage.ts';
 import type { NodeStorage } from './node-storage.ts';
 import { placeLog } from './log-directory.ts';
 import { SystemDisk } from './system-disk.ts';
-import { BufferReleaser } from '../release-buffer.ts';
+import { releaseBuffer } from '../release-buffer.ts';
 import { isInMissingHome } from '../platform/user.ts';
 
 const SEGMENT_BYTES: number = 16 * 1024 * 1024;
@@ -197,7 +197,7 @@ export function makeDirectory(directory: string): void {
 
 /** Information about a directory, obtained without opening its log for writing. The caller must hold the lock. */
 export interface DirectoryPeek {
-  readonly identity: Identity | undefined;
+  readonly identity: DataIdentity | undefined;
   /**
    * Whether the latest configuration lists the member as a voter. To be safe, it is also true if the data is
    * unreadable.
@@ -208,14 +208,13 @@ export interface DirectoryPeek {
 }
 
 export function peekDirectory(directory: string): DirectoryPeek {
-  let identity: Identity | undefined;
+  let identity: DataIdentity | undefined;
   try {
     identity = readIdentity(new SystemDisk(), directory);
     const { log } = readDirectory(directory, undefined, { readsInParts: true });
     const mayVote = identity !== undefined && isVoter(log, memberId(identity.nodeId, identity.dataId));
     // The node is about to load this data, and a garbage collection may come too late.
-    const releaser = new BufferReleaser();
-    for (const { data } of log.entries) releaser.release(data);
+    for (const { data } of log.entries) releaseBuffer(data);
     return { identity, mayVote, lastLog: lastLogOf(log) };
   } catch (error) {
     const isUnreadable = [DamagedLogError, DataLostError, IdentityMismatchError].some((type) => error instanceof type);
@@ -225,7 +224,7 @@ export function peekDirectory(directory: string): DirectoryPeek {
 }
 
 export interface DirectoryContents {
-  readonly identity: Identity | undefined;
+  readonly identity: DataIdentity | undefined;
   readonly clusterId: ClusterId | undefined;
   readonly log: RecoveredLog;
 }
@@ -243,8 +242,7 @@ export function readDirectory(
   if (identity === undefined || !isUsed) return { identity, clusterId, log: EMPTY_RECOVERED_LOG };
   const place = { walDirectory: `${directory}/wal`, snapDirectory: `${directory}/snap` };
   const { log, segments } = recoverWal(disk, { ...place, clusterId, memberHash: memberHash(identity), readsInParts });
-  const releaser = readsInParts ? new BufferReleaser() : undefined;
-  for (const { bytes } of segments) releaser?.release(bytes);
+  if (readsInParts) for (const { bytes } of segments) releaseBuffer(bytes);
   requireClusterFile(directory, clusterId, log);
   return { identity, clusterId, log };
 }
@@ -324,7 +322,7 @@ function lastLogOf({ entries, snapshot }: RecoveredLog): LogId | undefined {
 
 /** The information that is determined before the log is opened. */
 export interface PreparedDirectory {
-  readonly identity: Identity;
+  readonly identity: DataIdentity;
   /** Whether the directory contained no log. */
   readonly isNew: boolean;
   readonly opening: LogOpenOptions;
@@ -426,7 +424,11 @@ async function openLocked(
 function examine(
   disk: DiskPort,
   directory: string,
-): { readonly identity: Identity | undefined; readonly clusterId: ClusterId | undefined; readonly isUsed: boolean } {
+): {
+  readonly identity: DataIdentity | undefined;
+  readonly clusterId: ClusterId | undefined;
+  readonly isUsed: boolean;
+} {
   const identity = readIdentity(disk, directory);
   const clusterId = readCluster(disk, directory);
   const isUsed = hasLog(disk, directory);
@@ -454,10 +456,10 @@ function writeIdentity(
   disk: DiskPort,
   directory: string,
   options: DataDirectoryOptions,
-  found: Identity | undefined,
-): Identity {
+  found: DataIdentity | undefined,
+): DataIdentity {
   const draw = options.randomBytes ?? randomBytes;
-  const identity: Identity = {
+  const identity: DataIdentity = {
     nodeId: options.nodeId ?? found?.nodeId ?? (randomHex(draw) as NodeId),
     dataId: randomHex(draw) as DataId,
     createdAt: (options.now ?? Date.now)(),
@@ -466,7 +468,7 @@ function writeIdentity(
   return identity;
 }
 
-function readIdentity(disk: DiskPort, directory: string): Identity | undefined {
+function readIdentity(disk: DiskPort, directory: string): DataIdentity | undefined {
   return readSmallFile(disk, `${directory}/IDENTITY`, decodeIdentity);
 }
 
@@ -532,8 +534,8 @@ function hasLog(disk: DiskPort, directory: string): boolean {
 }
 
 /** Returns the hash that identifies the member in log segments. */
-export function memberHash({ nodeId, dataId }: Identity): Uint8Array {
-  return new Uint8Array(createHash('sha256').update(memberId(nodeId, dataId)).digest().subarray(0, 8));
+export function memberHash({ nodeId, dataId }: DataIdentity): Uint8Array {
+  return new Uint8Array(hash('sha256', memberId(nodeId, dataId), 'buffer').subarray(0, 8));
 }
 
 function isVoter(log: RecoveredLog, member: MemberId): boolean {

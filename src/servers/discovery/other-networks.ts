@@ -18,7 +18,7 @@ import type { Sighting } from './network-choice.ts';
 import {
   announcedClusterId,
   type DnsRecord,
-  type Identity,
+  type AdvertisedIdentity,
   parseInstanceLabel,
   parseOffer,
   type ServiceKind,
@@ -67,14 +67,14 @@ interface Offer {
 }
 
 export class OtherNetworks {
-  readonly #identity: Identity;
+  readonly #identity: AdvertisedIdentity;
   /** The records received on interfaces that do not have our address, keyed by interface. */
   readonly #foreignTables: Map<string, ServiceTable> = new Map();
   readonly #offers: Map<string, Offer> = new Map();
   readonly #seen: Set<string> = new Set();
   #unreported: StrandedNode[] = [];
 
-  constructor(identity: Identity) {
+  constructor(identity: AdvertisedIdentity) {
     this.#identity = identity;
   }
 
@@ -86,8 +86,7 @@ export class OtherNetworks {
   /** Processes records from a link that does not have our address. Returns whether they show a new node. */
   hear(records: readonly DnsRecord[], link: MdnsLink, now: number): boolean {
     const { name } = link;
-    const table = this.#foreignTables.get(name) ?? new ServiceTable(isRoutable);
-    this.#foreignTables.set(name, table);
+    const table = this.#foreignTables.getOrInsertComputed(name, () => new ServiceTable(isRoutable));
     const { found } = table.take(records, now, keyOfLink(link));
     for (const service of found) this.add(service, name);
     return found.some((service) => this.#peerOf(service) !== undefined);

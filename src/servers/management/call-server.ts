@@ -20,7 +20,7 @@ import { loadProtos } from '../../api/management/protos.ts';
 import { PacedCalls } from './paced-calls.ts';
 import { addReflection } from './reflection.ts';
 import { callerOf, type HandlerContext } from './rpc.ts';
-import type { ManagementServerOptions } from './server.ts';
+import type { ManagementServerOptions } from './server-options.ts';
 import { createHandlers, implementService } from './services.ts';
 import { StreamRegistry } from './stream-registry.ts';
 import { containingHost } from './contained-service.ts';
@@ -49,13 +49,12 @@ export class CallServer implements Disposable {
   readonly local: LocalMethods;
 
   constructor(options: ManagementServerOptions, maps: MapHistory) {
-    const { handle, logger, store, access = OPEN_ACCESS, identity, issuer, attachApplication } = options;
-    const { history, reload, manageEntities, manageTasks, probePeers, securing, reportFailure } = options;
+    const { handle, logger, store, access = OPEN_ACCESS, identity, issuer } = options;
+    const { history, reload, securing, reportFailure } = options;
     const protos = loadProtos();
     const forwarder = new LeaderForwarder(handle, identity);
     const counts = this.#counts;
     const parts = {
-      handle,
       forwarder,
       maps,
       protos,
@@ -65,10 +64,11 @@ export class CallServer implements Disposable {
       store,
       identity,
       issuer,
-      attachApplication,
-      manageTasks,
+      history,
+      reload,
+      securing,
     };
-    const context: HandlerContext = { ...parts, history, reload, manageEntities, probePeers, securing, reportFailure };
+    const context: HandlerContext = { ...options, ...parts };
     const interceptors = [
       createLargeResponseInterceptor(reportFailure),
       new PacedCalls(counts, reportFailure).interceptor,

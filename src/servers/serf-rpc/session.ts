@@ -2,14 +2,14 @@
  * A session with one Serf agent RPC client. Its requests are handled in order, one at a time. A malformed or incomplete
  * request closes the connection. See serf-wire.md 20.2 to 20.5.
  */
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { hash, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
-import { encodeRpcResponse, type RpcBody } from '../../wire/serf/rpc-response.ts';
+import { encodeRpcResponse } from '../../wire/serf/rpc-response.ts';
 import { readRpcRequest, RPC_REQUEST_BYTES_MAX, type RpcRequest } from '../../wire/serf/rpc-request.ts';
-import { executeCommand } from './commands.ts';
+import { type CommandResult, executeCommand } from './commands.ts';
 import { RPC_ERRORS } from './errors.ts';
 import { ClientWriter } from './outlet.ts';
 import { OpenStreams } from './open-streams.ts';
@@ -30,18 +30,6 @@ const WRONG_KEYS_MAX = 8;
 const DRAIN_TIMEOUT_MS = 30_000;
 const DRAIN_CHECK_MS = 50;
 const REQUESTS: JobQueues = new JobQueues();
-
-export interface CommandResult {
-  readonly error: string;
-  /** The response body. If a command has one, it is sent even with an error, because Serf's client always reads it. */
-  readonly body?: RpcBody;
-  /** Called after the response has been written. */
-  readonly after?: () => void;
-  /** Whether to close the connection after the response. */
-  readonly isLast?: boolean;
-  /** Whether to delay the response until the node has left. */
-  readonly isHeld?: boolean;
-}
 
 export class Session {
   readonly #socket: Socket;
@@ -194,7 +182,7 @@ export class Session {
   }
 
   #authenticate(key: string): CommandResult {
-    const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
+    const digest = (text: string): Buffer => hash('sha256', text, 'buffer');
     if (timingSafeEqual(digest(key), digest(this.#host.authKey ?? ''))) {
       this.#isAuthenticated = true;
       return { error: '' };

@@ -5,7 +5,7 @@ import type { TaskInfo__Output as Task } from '../../../gen/funk/v1/TaskInfo.ts'
 import type { TaskSetSummary__Output as TaskSet } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TaskSetsResponse__Output as TaskSets } from '../../../gen/funk/v1/TaskSetsResponse.ts';
 import type { TasksResponse__Output as Tasks } from '../../../gen/funk/v1/TasksResponse.ts';
-import type { Action } from '../view/actions.ts';
+import type { Action } from '../view/action.ts';
 import { PAGE_ROWS } from '../view/lists.ts';
 import { taskAction, type TaskValue } from '../view/task-actions.ts';
 import { countText } from '../view/times.ts';
@@ -81,7 +81,8 @@ export function TasksView(): JSX.Element {
 /** `total` is the number of tasks in the set. */
 function TaskList({ set, total }: { readonly set: string; readonly total: number | undefined }): JSX.Element {
   const route = useRoute();
-  const [key, search] = [route.query.get('from') ?? '', route.query.get('search') ?? ''];
+  const key = route.query.get('from') ?? '';
+  const search = route.query.get('search') ?? '';
   const onlyFailing = route.query.has('failing');
   const withCount = search !== '' || onlyFailing;
   const polled = useTasksCall<Tasks>('ListTasks', { set, key, limit: PAGE_ROWS, search, onlyFailing, withCount });

@@ -7,7 +7,8 @@ import type { TasksRequest } from '../../../gen/funk/v1/TasksRequest.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { TASK_LIST_MAX, type TaskPage, type TaskRequest } from '../../../model/workloads/task-requests.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 
 /** An application has less time than its node, so that the node can report a blocked event loop. */
 const APPLICATION_TIMEOUT_MS = 1_500;
@@ -22,16 +23,18 @@ export type QueryKind = 'count' | 'list' | 'show';
 
 /** Passes a request to this node's application. */
 export async function callApplication(
-  { manageTasks }: HandlerContext,
+  { manageWorkload }: HandlerContext,
   set: string,
   request: TaskRequest,
 ): Promise<TaskPage | undefined> {
-  if (manageTasks === undefined) return undefined;
+  if (manageWorkload === undefined) return undefined;
   const abandon = new AbortController();
-  return await withTimeLimit(manageTasks(set, request, abandon.signal), APPLICATION_TIMEOUT_MS, () => {
+  const response = manageWorkload({ kind: 'tasks', name: set, request }, abandon.signal);
+  const { tasks } = await withTimeLimit(response, APPLICATION_TIMEOUT_MS, () => {
     abandon.abort();
     return new OutcomeUnknownError("the application's event loop is blocked");
   });
+  return tasks;
 }
 
 export function readOwnPages(

@@ -9,7 +9,8 @@ import type { TaskInfo__Output } from '../../../gen/funk/v1/TaskInfo.ts';
 import type { TaskSetSummary__Output } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TasksRequest } from '../../../gen/funk/v1/TasksRequest.ts';
 import { TASK_LIST_MAX } from '../../../model/workloads/task-requests.ts';
-import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import type { HandlerContext } from '../rpc.ts';
+import type { UnaryCall } from '../unary-call.ts';
 import { NO_VALUES, pageLimit, type ProcessPage, type QueryKind, readProcesses } from './process-pages.ts';
 
 /** A call starts no further page after this long, which leaves it time for one that times out. */
@@ -35,9 +36,7 @@ const kvClients: WeakMap<NodeHandle, KvClient> = new WeakMap();
 
 /** Returns a client that uses the store without any checks. The caller must already be authorized. */
 export function kvOf(handle: NodeHandle): KvClient {
-  const kv = kvClients.get(handle) ?? new KvClient(sendThroughHandle(() => handle));
-  kvClients.set(handle, kv);
-  return kv;
+  return kvClients.getOrInsertComputed(handle, () => new KvClient(sendThroughHandle(() => handle)));
 }
 
 export function rangeOf(handle: NodeHandle): ReadRange {
@@ -225,10 +224,8 @@ export class SetReader {
     };
     const keys = await readKeys('config', TASK_LIST_MAX + 1);
     const last = keys.splice(TASK_LIST_MAX).length > 0 ? keys.at(-1) : undefined;
-    const [areAllPaused, paused] = [
-      (await this.readStore('paused')) !== undefined,
-      new Set(await readKeys('paused', 0, last)),
-    ];
+    const areAllPaused = (await this.readStore('paused')) !== undefined;
+    const paused = new Set(await readKeys('paused', 0, last));
     return { tasks: keys.map((key) => this.#storedRow(key, areAllPaused || paused.has(key))), nextKey: last ?? '' };
   }
 
