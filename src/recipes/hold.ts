@@ -79,15 +79,15 @@ export class Hold implements Term, AsyncDisposable {
 
   /**
    * Releases the hold by a write of the caller's, which deletes the key and resolves with whether it still existed.
-   * If this rejects, `release` is still needed.
+   * If this rejects, `release` is still needed. It is static so that applications do not find it on their holds.
    * @internal
    */
-  async releaseBy(write: () => Promise<boolean>): Promise<void> {
-    const { signal } = this.#deps.session;
-    this.#unguard();
-    if (!(await write())) throw signal.aborted ? signal.reason : toLostError(this);
-    this.#isReleased = true;
-    this.#deps.onRemoved?.();
+  static async releaseBy(hold: Hold, write: () => Promise<boolean>): Promise<void> {
+    const { signal } = hold.#deps.session;
+    hold.#unguard();
+    if (!(await write())) throw signal.aborted ? signal.reason : toLostError(hold);
+    hold.#isReleased = true;
+    hold.#deps.onRemoved?.();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -4,7 +4,7 @@ import { optionFields } from '../../io/option-fields.ts';
 import type { KeyValue, Revision } from '../../model/kv/kv.ts';
 import type { Context, WaitOptions } from '../context.ts';
 import { ResultNotStoredError, StoreRefusedError } from '../errors.ts';
-import { type Hold, toLostError, type Term } from '../hold.ts';
+import { Hold, toLostError, type Term } from '../hold.ts';
 import { formatProblem, formatResult, parseOnceRecord } from './once-record.ts';
 import { sharedTimer } from './shared-timers.ts';
 import { takeTurn } from './wait-queue.ts';
@@ -122,7 +122,8 @@ async function writeRecord(
     try {
       const operations = [putting(doneKey, value, lease), deleting(turn.key)];
       // It has the waiters' subject, because one that joined earlier in the same revision would miss the deletion.
-      await turn.releaseBy(async () => (await context.commit({ compares, operations, subject: line })).succeeded);
+      const write = { compares, operations, subject: line };
+      await Hold.releaseBy(turn, async () => (await context.commit(write)).succeeded);
       return value;
     } catch (error) {
       if (expireAfterMs !== undefined && isLeaseNotFound(error)) {
