@@ -106,7 +106,7 @@ export type FromThread =
   | { readonly kind: 'acquire'; readonly id: number; readonly call: AcquireColumns }
   /** An operator has requested a reload. The response is `hookEnded`. */
   | { readonly kind: 'reloadRequested'; readonly id: number }
-  /** An operator has sent a request about entities. The response is `hookEnded`. */
+  /** An operator has sent a request about entities or tasks. The response is `hookEnded`. */
   | { readonly kind: 'workloadRequest'; readonly id: number; readonly request: WorkloadRequest }
   | ({ readonly kind: 'store' } & StoreOutput)
   | { readonly kind: 'hookOver'; readonly id: number; readonly reason: HookEnd }

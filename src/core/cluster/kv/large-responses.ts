@@ -17,7 +17,7 @@ import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Replica } from '../replica/replica.ts';
 
-/** The lowest request ID. A node of 0.10.0 does not offer large responses for lower ones. */
+/** The lowest request ID. It is part of the peer protocol, in which lower IDs did not accept large responses. */
 export const FIRST_PULLING_ID: number = 2 ** 52;
 /** Request IDs at or above this value indicate that the sender can serve a large read from its own replica. */
 export const FIRST_REPLICA_ID: number = 2 ** 52 + 2 ** 51;
