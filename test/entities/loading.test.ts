@@ -59,7 +59,7 @@ describe('an alarm that onActivate sets', () => {
       }
       override onAlarm(): void {
         super.onAlarm();
-        if (++attempts === 1) throw { reason: 'not yet' };
+        if (++attempts === 1) throw { status: 503 };
       }
     }
     const { cluster, on } = await startEntities(t, { Flaky }, { size: 1 });
@@ -67,7 +67,7 @@ describe('an alarm that onActivate sets', () => {
     await app.get(Flaky, 'a').set(0);
     await cluster.advance(200);
     assert.equal(await app.get(Flaky, 'a').rings(), 0);
-    assert.equal((await app.failingAlarms())[0]?.alarmError, '{ reason: "not yet" }');
+    assert.equal((await app.failingAlarms())[0]?.alarmError, '{ status: 503 }');
     await cluster.advance(1_500);
     assert.equal(await app.get(Flaky, 'a').rings(), 1);
     assert.notEqual((await app.inspect(Flaky, 'a'))?.alarm, undefined);

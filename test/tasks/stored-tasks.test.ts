@@ -154,7 +154,7 @@ describe('a stored set', () => {
       () => listAll(store),
       () => store.delete('acme'),
       () => store.delete('acme'),
-      async () => (await web.kv.range({ prefix: '' })).count,
+      async () => (await web.kv.range({ prefix: '' })).kvs.filter(({ keyText }) => keyText.includes('acme')).length,
       () => store.put('acme', { url: 'c' }),
     ]) {
       results.push(await step());
