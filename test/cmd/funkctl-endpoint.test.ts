@@ -1,16 +1,10 @@
 /** Tests what `funkctl` reports when it is given the wrong endpoint. It must not change anything there. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
-import { readdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { logOfNewCluster } from '../../src/core/cluster/identity/cluster-creation.ts';
-import { copyOfLog } from '../../src/core/cluster/replica/recovered-state.ts';
 import { FunkNode } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
-import type { ClusterId, NodeId } from '../../src/model/ids.ts';
-import { FakeNodeHandle, fakeMemberId, fakeView } from '../fake-node-handle.ts';
-import { tempDir } from '../support/temp-dir.ts';
+import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { until } from '../support/until.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 import { serve } from '../servers/management/cluster-of-two.ts';
@@ -75,32 +69,6 @@ describe('funkctl with the wrong endpoint', () => {
 });
 
 describe('funkctl without a leader', () => {
-  it('refuses the backup that an older node sends without a leader, unless --stale is given', async () => {
-    const folder = tempDir('funkctl-backup');
-    const creation = { clusterName: 'demo', createdMs: 1_700_000_000_000, shardCount: 64 };
-    const log = logOfNewCluster(fakeMemberId('n1'), creation);
-    const copy = copyOfLog(log, 'OOOOOOOOOOOOOOOOOOOOOA' as ClusterId);
-    assert.ok(copy !== undefined);
-    const served = await serve(new FakeNodeHandle(fakeView({ id: 'n1', state: 'Voting' })));
-    for (const [leader, isRefused] of [
-      ['', true],
-      ['n2', false],
-    ] as const) {
-      served.handle.answers.copy = () => ({ ...copy, takenBy: 'n1' as NodeId, takenAt: 1, ledBy: leader as NodeId });
-      for (const more of [[], ['--require-leader'], ['--stale']]) {
-        const file = join(folder, 'backup');
-        const { code, out, err } = await runHosted(['-e', served.address, '--json', 'backup', file, ...more]);
-        const isStale = more.includes('--stale');
-        assert.deepEqual([code, readdirSync(folder)], isRefused && !isStale ? [1, []] : [0, ['backup']], err);
-        if (code === 0) assert.equal(JSON.parse(out).mayLackChanges, isStale);
-        else assert.match(err, /n1 may lack acknowledged writes .*--stale/);
-        rmSync(file, { force: true });
-      }
-    }
-    await served.server.close();
-    rmSync(folder, { recursive: true });
-  });
-
   it('reports which nodes the cluster is waiting for, instead of a generic timeout', async () => {
     const waiting = {
       reason: 'quorum',

@@ -1,4 +1,5 @@
 /** Tests what the nodes of a stopped cluster, and those of its successor, serve and report. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
