@@ -47,7 +47,8 @@ it('enables the task table in a stopped cluster of 0.10.0', async (t) => {
   await deployment.whenRunning(12);
   await deployment.funkctl(['check'], /OK +voters: 1 of 3/, released);
   await Promise.all(nodes.map((node) => deployment.end(node, 'SIGTERM')));
-  await Promise.all(nodes.map((node) => deployment.start(node, plan, {}, BUILD)));
+  // The nodes have no fixed ports, so each must be given the new addresses of those before it.
+  for (const node of nodes) await deployment.start(node, plan, {}, BUILD);
   await deployment.whenSpread([4, 4, 4], 'relay');
   deployment.assertExclusive();
 });
