@@ -156,7 +156,11 @@ function addTaskVerbs(funkctl: Command): void {
     .action(async (set: string, key: string, flags: TaskEditFlags, command) => {
       await (await load()).setTaskState({ set, key }, undefined, flags, globals(command));
     });
-  verb(tasks, 'rm', 'delete a task of a stored set, with its config and state; exits with 1 if it does not exist')
+  verb(
+    tasks,
+    'rm',
+    'delete a task of a stored set, with its config and state, but not its pause; exits with 1 if it does not exist',
+  )
     .aliases(['del', 'delete'])
     .arguments('<set> <key>')
     .action(async (set: string, key: string, _flags, command) => {

@@ -231,7 +231,7 @@ export class KvService {
 
   /**
    * Reports that a watch or a stale read is waiting for new entries, which the leader would otherwise batch (raft.md
-   * 5.4). The report is a frame without requests, which older versions ignore.
+   * 5.4). The report is a frame without requests, which a leader of 0.11.0 ignores.
    */
   reportWaiting(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { ownMember, router } = this.#context;
