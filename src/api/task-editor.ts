@@ -218,7 +218,7 @@ export class TaskEditor {
     throw new TaskNotFoundError(this.#set);
   }
 
-  /** Without a declaration, a set counts as stored if it has ever had a config, unless the task has a state. */
+  /** Without a declaration, a set counts as stored if it has a config or is marked, unless the task has a state. */
   async #mayExistWithoutConfig(task: string): Promise<boolean> {
     const exists = async (keys: KvKeys): Promise<boolean> =>
       (await this.#kv.range(keys, { limit: 1, keysOnly: true })).count > 0;

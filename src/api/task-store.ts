@@ -61,8 +61,8 @@ export type TaskEntry = KeyValue & KvText;
  * - `run`, `run-number`: The claim of the run that may write the state. A number and a name have different shards, so
  *   their tokens cannot be compared.
  *
- * The key `funknode-tasks/SET/stored` is written when a stored task is deleted, so that the set is still known to be
- * stored after its last task is gone.
+ * The key `funknode-tasks/SET/stored` tells a caller without a node that a set with no configs is a stored one. The
+ * processes that run the set maintain it, and the deletion of a stored task also writes it.
  */
 export type TaskPart = 'config' | 'fence' | 'pause-pending' | 'paused' | 'run' | 'run-number' | 'state' | 'stored';
 export const CLAIM_PARTS = ['run', 'run-number'] as const;
@@ -90,6 +90,13 @@ export function encodeTaskValue(value: unknown, name: 'config' | 'state'): strin
 
 export async function readEntry(kv: TaskKv, key: string): Promise<TaskEntry | undefined> {
   return (await kv.range(key)).kvs[0];
+}
+
+/** Records whether a set is stored. It writes only if the record says otherwise. */
+export async function markSet(kv: TaskKv, set: string, isStored: boolean): Promise<void> {
+  const key = partKey(set, 'stored');
+  if (((await readEntry(kv, key)) !== undefined) === isStored) return;
+  await kv.txn([], [isStored ? { kind: 'put', key, value: '' } : { kind: 'delete', key }]);
 }
 
 export async function readRecord(kv: TaskKv, set: string, key: string): Promise<TaskRecord | undefined> {

@@ -17,8 +17,7 @@ export interface TaskControl<Config = unknown, State = unknown> {
   /**
    * Replaces a task's state, or removes it if `state` is undefined. The current run is aborted and can no longer save,
    * and the next one starts from this value. A paused task stays paused.
-   * @throws {TaskNotFoundError} if the task does not exist. Without a node, that is noticed only in a stored set that
-   * has had a task.
+   * @throws {TaskNotFoundError} if the task does not exist. Without a node, that is noticed only in a stored set.
    * @throws {InvalidArgumentError} if the state is too large, or cannot be saved.
    */
   setState(key: string | number, state: State | undefined): Promise<void>;

@@ -1,8 +1,9 @@
 /** Connects a task set to its node's start, stop, store, tags and metrics. */
 import { applicationErrorReporter, callHook } from '../api/application-errors.ts';
 import type { HostedTaskSet, NodeHost, NodePart } from '../api/node-host.ts';
-import type { TaskKv } from '../api/task-store.ts';
+import { markSet, type TaskKv } from '../api/task-store.ts';
 import { timersOf } from '../api/timers-of.ts';
+import { backoffMs } from '../base/backoff.ts';
 import type { FunkError } from '../base/errors.ts';
 import { TAG_FINISHING, TAG_TASKS } from '../model/gossip/tags.ts';
 import type { Timer } from '../model/ports/timers.ts';
@@ -24,6 +25,10 @@ const HEALTH_CHECK_MS = 1_000;
 const DIGEST_DELAY_MS = 10_000;
 /** A stall is noticed at most this fraction of `stallAfterMs` late. */
 const STALL_CHECK_SHARE = 0.25;
+const MARK_RETRY_MS = 100;
+const MARK_RETRY_MS_MAX = 60_000;
+
+type TimerName = 'health' | 'report' | 'digest' | 'stalls' | 'mark';
 
 export interface SetDefinition extends TaskOptions {
   readonly name: string;
@@ -41,7 +46,7 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
   readonly #records: StoredRecords;
   readonly #health: SetHealth = new SetHealth();
   readonly #stopped: AbortController = new AbortController();
-  readonly #timers: Map<'health' | 'report' | 'digest' | 'stalls', Timer> = new Map();
+  readonly #timers: Map<TimerName, Timer> = new Map();
   /** The set that this one has replaced, while its tasks are stopping. */
   #replaced: HostedTaskSet | undefined;
   #stopping: Promise<void> | undefined;
@@ -108,7 +113,19 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
     if (mustWait || this.#isFollowing) return;
     this.#isFollowing = true;
     if (stallAfterMs !== undefined) this.#checkStallsAfter(stallAfterMs, timersOf(handle).now());
-    void Promise.resolve().then(() => this.#records.follow(handle, kv, this.#stopped.signal));
+    void Promise.resolve().then(() => {
+      this.#mark(0);
+      return this.#records.follow(handle, kv, this.#stopped.signal);
+    });
+  }
+
+  /** Tasks do not wait for this write, so that they also start when the store is full. */
+  #mark(failures: number): void {
+    const { kv, name, isStored } = this.#definition;
+    if (this.#stopped.signal.aborted) return;
+    markSet(kv, name, isStored).catch(() =>
+      this.#schedule('mark', backoffMs(failures, MARK_RETRY_MS, MARK_RETRY_MS_MAX), () => this.#mark(failures + 1)),
+    );
   }
 
   onOwnershipChange(): void {
@@ -159,7 +176,7 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
   }
 
   /** Replaces the timer with this name. */
-  #schedule(name: 'health' | 'report' | 'digest' | 'stalls', ms: number, callback: () => void): void {
+  #schedule(name: TimerName, ms: number, callback: () => void): void {
     this.#timers.get(name)?.cancel();
     this.#timers.delete(name);
     if (ms === Number.POSITIVE_INFINITY || (this.#stopped.signal.aborted && name !== 'report')) return;

@@ -197,7 +197,7 @@ describe('the calls', () => {
       [() => remote.update('acme', () => assert.fail('my own error')), /my own error/],
     ] as const)
       await assert.rejects(call, expected);
-    assert.deepEqual(await keysIn(leader), ['funknode-tasks/hooks/config/acme']);
+    assert.deepEqual(await keysIn(leader), ['funknode-tasks/empty/stored', 'funknode-tasks/hooks/config/acme']);
   });
 
   it('never show half of a task that is being created or deleted', async (t) => {
@@ -235,6 +235,20 @@ describe('the calls', () => {
       for (const name of ['list', 'stored']) await taskStore(cluster.leader.kv, name).delete(key);
     await cluster.advance(500);
     assert.deepEqual(await keysIn(cluster.leader), ['funknode-tasks/stored/stored']);
+  });
+
+  it('are not created without a node before the first put, unless the set has become a list', async (t) => {
+    const cluster = await start(t);
+    const remote = taskStore(cluster.leader.kv, 'hooks');
+    runTasks(cluster.leader, 'hooks', 'stored', ({ signal }) => untilAborted(signal));
+    await cluster.advance(500);
+    for (const call of [() => remote.setState('acme', 1), () => remote.pause('acme')])
+      await assert.rejects(call, { code: 'FUNK_TASK_NOT_FOUND' });
+    assert.deepEqual(await collect(remote.list()), []);
+    runTasks(cluster.leader, 'hooks', ['acme'], ({ signal }) => untilAborted(signal));
+    await cluster.advance(500);
+    await remote.setState('acme', 1);
+    assert.equal((await remote.get('acme'))?.state, 1);
   });
 
   it('do not list a deleted task that was paused before it was created', async (t) => {
