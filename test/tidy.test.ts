@@ -7,8 +7,6 @@ import { testFiles } from './tools/test-files.ts';
 
 /** The only import cycles, counting the imports of types. Each maps a file to the number of files in its cycle. */
 const CYCLES: Readonly<Record<string, number>> = {
-  // The state's role is a `Leadership`, which acts on that state.
-  'src/core/raft/state.ts': 7,
   // The runtime creates its components, which reach each other through it, and an entity's method can call entities.
   'src/entities/runtime.ts': 27,
 };

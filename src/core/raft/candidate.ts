@@ -6,7 +6,7 @@ import { randomBetween } from '../../base/random.ts';
 import type { MemberId, Term } from '../../model/ids.ts';
 import { electionRetryMs, electionSpreadMs } from '../../model/cluster/timing.ts';
 import { becomeFollower } from './follower.ts';
-import { becomeLeader } from './leader.ts';
+import { becomeLeader, type Leadership } from './leader.ts';
 import type { RaftMessage } from './messages.ts';
 import { voteOutcome, votersOf } from './quorum.ts';
 import type { Ballot, RaftState } from './state.ts';
@@ -25,7 +25,7 @@ const VOTE_WAIT_MS_MAX = 5_000;
 /**
  * Starts a pre-vote when the election timer fires. The term is not incremented until a quorum has granted the pre-vote.
  */
-export function startPreVote(state: RaftState): void {
+export function startPreVote(state: RaftState<Leadership>): void {
   randomizeRetryTimeout(state);
   state.counters.electionsStarted += 1;
   // A pre-candidate must forget its leader, or pre-vote and leader stickiness could deadlock (P-12).
@@ -39,7 +39,7 @@ export function startPreVote(state: RaftState): void {
 }
 
 /** Starts a campaign. `transferSeq` is 0 except during a leadership transfer, which skips the pre-vote. */
-export function startCampaign(state: RaftState, transferSeq: number): void {
+export function startCampaign(state: RaftState<Leadership>, transferSeq: number): void {
   randomizeRetryTimeout(state);
   if (transferSeq > 0) state.counters.electionsStarted += 1;
   state.adoptTerm((state.term + 1) as Term, state.self);
@@ -72,7 +72,7 @@ export function onVoterUnreachable(state: RaftState, ballot: Ballot, voter: Memb
 }
 
 export function onPreVoteResp(
-  state: RaftState,
+  state: RaftState<Leadership>,
   from: MemberId,
   message: Extract<RaftMessage, { kind: 'preVoteResp' }>,
 ): void {
@@ -85,7 +85,7 @@ export function onPreVoteResp(
  * Counts a vote. The caller has checked that the terms match, so a response to an earlier campaign is never counted
  * (P-5). A pre-vote does not change the term, so votes still count after the candidate has timed out (raft.md 4.8).
  */
-export function onVote(state: RaftState, from: MemberId, granted: boolean): void {
+export function onVote(state: RaftState<Leadership>, from: MemberId, granted: boolean): void {
   const campaign = openCampaign(state);
   if (campaign === undefined) return state.drop();
   campaign.votes.set(from, granted);
@@ -100,7 +100,7 @@ function openCampaign({ role }: RaftState): Ballot | undefined {
   return role.kind === 'candidate' ? role : role.kind === 'preCandidate' ? role.campaign : undefined;
 }
 
-function tallyVotes(state: RaftState): void {
+function tallyVotes(state: RaftState<Leadership>): void {
   const { role } = state;
   if (role.kind !== 'preCandidate' && role.kind !== 'candidate') return;
   switch (voteOutcome(state.configuration, role.votes)) {

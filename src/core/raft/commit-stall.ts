@@ -3,9 +3,8 @@
  * link that drops all large packets. The leader therefore also monitors whether replication makes progress, and steps
  * down in favor of a better-connected voter if it does not (raft.md 4.7, I-36).
  */
-import type { LogIndex } from '../../model/ids.ts';
+import type { LogIndex, MemberId } from '../../model/ids.ts';
 import { becomeFollower } from './follower.ts';
-import type { Leadership } from './leader.ts';
 import type { Progress } from './progress.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
 import type { RaftState } from './state.ts';
@@ -21,6 +20,12 @@ const DOUBLINGS_MAX = 5;
  * The other voters need two timeouts to elect a leader, or more after a split vote.
  */
 const ABSTAIN_TIMEOUTS = 8;
+
+/** What the detection uses of the leader role. */
+interface Leadership {
+  readonly noopIndex: LogIndex;
+  progressOf(member: MemberId): Progress | undefined;
+}
 
 export class CommitStall {
   readonly #state: RaftState;

@@ -22,7 +22,7 @@ import { hasQuorum, isJoint, isMember, isVoter, membersOf, quorumValue } from '.
 import { ReadBarriers } from './read-index.ts';
 import { batchDeadline, onAppendOk, onAppendRejected, onContact, lacksCommit, replicateTo } from './replication.ts';
 import { Rounds } from './rounds.ts';
-import type { RaftState } from './state.ts';
+import type { LeaderRole, RaftState } from './state.ts';
 import { Transfer } from './transfer.ts';
 
 /**
@@ -53,7 +53,7 @@ interface Proposal {
  * Makes this node the leader. It is called in the same step that counts the deciding vote. `graceMs` is the extra time
  * that CheckQuorum gives the voters for their first responses.
  */
-export function becomeLeader(state: RaftState, graceMs = 0): void {
+export function becomeLeader(state: RaftState<Leadership>, graceMs = 0): void {
   const priorLeaseHolder = previousLeaseHolder(state, state.log.lastLog.term);
   const leadership = new Leadership(state, graceMs);
   state.setRole(leadership);
@@ -67,7 +67,7 @@ export function becomeLeader(state: RaftState, graceMs = 0): void {
   });
 }
 
-export class Leadership {
+export class Leadership implements LeaderRole {
   readonly kind = 'leader';
   readonly noopIndex: LogIndex;
   readonly rounds: Rounds = new Rounds();

@@ -36,6 +36,7 @@ import {
 } from './candidate.ts';
 import type { RaftConfig } from './config.ts';
 import { becomeFollower, onAppend, onHeartbeat } from './follower.ts';
+import type { Leadership } from './leader.ts';
 import type { RaftEffect, RaftInput, RaftMessage, RaftStatusView, RaftRole } from './messages.ts';
 import type { Held } from './outbox.ts';
 import { ForwardedReads } from './read-index.ts';
@@ -56,7 +57,7 @@ const TIMEOUT_FACTOR_MAX = 8;
 type Request = Extract<RaftInput, { requestId: RequestId }>;
 
 export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
-  readonly #state: RaftState;
+  readonly #state: RaftState<Leadership>;
   readonly #forwarded: ForwardedReads;
   readonly #tornWriteGuard: TornWriteGuard | undefined;
   /** Whether any inputs have arrived since the last tick. */

@@ -3,7 +3,6 @@ import type { MonotonicMs } from '../../base/machine.ts';
 import { type LogIndex, NO_INDEX, type Term } from '../../model/ids.ts';
 import type { Entry } from '../../model/cluster/log.ts';
 import { entrySize } from '../../wire/raft/entry.ts';
-import type { Leadership } from './leader.ts';
 import type { RaftMessage } from './messages.ts';
 import type { Progress } from './progress.ts';
 import { isVoter } from './quorum.ts';
@@ -16,6 +15,12 @@ import type { RaftState } from './state.ts';
 export const BATCH_INTERVAL_MS = 10;
 /** A probe is repeated with every heartbeat, so it is sent without its entries if they are larger than this. */
 const PROBE_BYTES_MAX = 16 * 1024;
+
+/** What every append reports about the leader role. */
+interface Leadership {
+  readonly rounds: { readonly newest: number };
+  readonly transfer: { readonly cancelledSeq: number };
+}
 
 /**
  * Returns the time until which entries for this peer are batched. If that time has already passed, they are sent

@@ -3,6 +3,7 @@
  * `role`.
  */
 import { assert } from '../../base/assert.ts';
+import type { MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
 import { randomBetween } from '../../base/random.ts';
 import type { LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
@@ -12,7 +13,6 @@ import { electionSpreadMs } from '../../model/cluster/timing.ts';
 import type { RaftConfig } from './config.ts';
 import { ElectionTimer } from './election-timer.ts';
 import { HealthyClock } from './healthy-clock.ts';
-import type { Leadership } from './leader.ts';
 import { Log } from './log.ts';
 import { LogTiming } from './log-timing.ts';
 import type {
@@ -28,7 +28,6 @@ import type { Held } from './outbox.ts';
 import { Outbox } from './outbox.ts';
 import { isVoter } from './quorum.ts';
 import { SyncTimes } from './sync-times.ts';
-import type { Handover } from './transfer.ts';
 
 /**
  * The factor that extends the election timeout of a voter whose disk is nearly full, so that another voter is elected
@@ -46,12 +45,27 @@ export interface Ballot {
   diskWaitMs?: number;
 }
 
-export type Role =
+/**
+ * The transfer requests that were pending when the leader stepped down. They get a reply once the new leader is known.
+ */
+export interface Handover {
+  readonly target: MemberId;
+  readonly requestIds: readonly RequestId[];
+  readonly deadline: MonotonicMs;
+}
+
+/** What the other roles use of the leader's, which leader.ts implements. */
+export interface LeaderRole {
+  readonly kind: 'leader';
+  onSteppedDown(reason: string, isVoluntary: boolean): void;
+}
+
+export type Role<Leader extends LeaderRole = LeaderRole> =
   | { readonly kind: 'follower'; readonly leader: MemberId | undefined }
   /** `campaign` is this node's undecided campaign in the current term, which late votes can still win. */
   | ({ readonly kind: 'preCandidate'; readonly campaign: Ballot | undefined } & Ballot)
   | ({ readonly kind: 'candidate' } & Ballot)
-  | Leadership;
+  | Leader;
 
 /** What this node remembers from following leaders. It outlasts the follower role. */
 export interface Followed {
@@ -79,7 +93,7 @@ export interface Counters {
   repliesSent: number;
 }
 
-export class RaftState {
+export class RaftState<Leader extends LeaderRole = LeaderRole> {
   config: RaftConfig;
   readonly self: MemberId;
   readonly random: Random;
@@ -109,7 +123,7 @@ export class RaftState {
 
   term: Term;
   vote: MemberId | null;
-  role: Role = { kind: 'follower', leader: undefined };
+  role: Role<Leader> = { kind: 'follower', leader: undefined };
   commitIndex: LogIndex;
   /** The index up to which entries have been emitted in `commit` effects. */
   emittedIndex: LogIndex;
@@ -267,7 +281,7 @@ export class RaftState {
   }
 
   /** Changes the role and reports it. */
-  setRole(role: Role): void {
+  setRole(role: Role<Leader>): void {
     const from = this.role.kind;
     assert(!(from === 'leader' && role.kind === 'candidate'), 'a leader must not campaign');
     assert(role.kind !== 'leader' || from === 'candidate', 'only a candidate may become the leader');

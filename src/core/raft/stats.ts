@@ -3,9 +3,10 @@ import { utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { nodeIdOf } from '../../model/ids.ts';
 import type { RaftStats } from '../../model/node/node-stats.ts';
+import type { Leadership } from './leader.ts';
 import type { RaftState } from './state.ts';
 
-export function computeRaftStats(state: RaftState): RaftStats {
+export function computeRaftStats(state: RaftState<Leadership>): RaftStats {
   const { counters, log, configuration, role, term, commitIndex, appliedIndex, outbox } = state;
   const peers = role.kind === 'leader' ? role.peers : [];
   return {
@@ -31,7 +32,7 @@ export function computeRaftStats(state: RaftState): RaftStats {
   };
 }
 
-export function computeRaftDigest(state: RaftState): number {
+export function computeRaftDigest(state: RaftState<Leadership>): number {
   const { term, vote, role, leader, commitIndex, emittedIndex, appliedIndex, log, outbox, clock, timer } = state;
   const peers =
     role.kind === 'leader'

@@ -3,11 +3,10 @@
  * vote request. A canceled transfer must stay canceled even if its `timeoutNow` is still in flight, so each transfer
  * has a number, and the leader announces the highest canceled one (raft.md section 8; dissertation 3.10; P-73, P-75).
  */
-import type { MonotonicMs } from '../../base/machine.ts';
 import type { MemberId, RequestId } from '../../model/ids.ts';
-import type { Leadership } from './leader.ts';
 import type { RaftRefusal } from './messages.ts';
 import type { Progress } from './progress.ts';
+import type { Rounds } from './rounds.ts';
 import type { RaftState } from './state.ts';
 
 const TRANSFER_TIMEOUTS = 2;
@@ -25,13 +24,12 @@ interface Attempt {
   sentAt: number | undefined;
 }
 
-/**
- * The transfer requests that were pending when the leader stepped down. They get a reply once the new leader is known.
- */
-export interface Handover {
-  readonly target: MemberId;
-  readonly requestIds: readonly RequestId[];
-  readonly deadline: MonotonicMs;
+/** What a transfer uses of the leader role. */
+interface Leadership {
+  readonly isReady: boolean;
+  readonly rounds: Rounds;
+  hears(member: MemberId): boolean;
+  progressOf(member: MemberId): Progress | undefined;
 }
 
 export class Transfer {
