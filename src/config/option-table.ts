@@ -62,6 +62,13 @@ export function optionMeta(key: OptionKey): OptionMeta {
   return TABLE[key].meta;
 }
 
+/** Returns an error message for each given option that has no effect on a seed. */
+export function seedProblems(places: ReadonlyMap<OptionKey, string>): string[] {
+  return [...places].flatMap(([key, place]) =>
+    optionMeta(key).isNotForSeeds === true ? [`${place}: has no effect on a seed, which only gossips`] : [],
+  );
+}
+
 export const SECRET_KEYS: readonly OptionKey[] = OPTION_KEYS.filter((key) => optionMeta(key).isSecret === true);
 
 export function isSecuritySetting(key: OptionKey): boolean {

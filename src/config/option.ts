@@ -55,6 +55,8 @@ export interface OptionMeta {
   readonly mayBeEmpty?: boolean;
   /** If true, the option needs no sockets, files or other programs, so the nodes of a test cluster accept it. */
   readonly isSimulated?: boolean;
+  /** If true, the option has no effect on a seed, so setting it there is an error. */
+  readonly isNotForSeeds?: boolean;
   /** The reason why the option has no effect, if it is accepted only for compatibility. */
   readonly idle?: string;
   readonly aliases?: readonly OptionAlias[];

@@ -9,41 +9,6 @@ import type { EndpointName, NodeConfig } from './resolved-config.ts';
 /** The service name for seeds. clusterfunk uses the same name. */
 export const SEED_SERVICE = 'seed';
 
-/** The options that have no effect on a seed. Setting one is an error. */
-const UNSUPPORTED_SEED_OPTIONS: readonly OptionKey[] = [
-  'role',
-  'serviceName',
-  'bootstrap',
-  'bootstrapExpect',
-  'raiseTokens',
-  'secure',
-  'autoJoin',
-  'voters',
-  'minVoters',
-  'replacementTimeout',
-  'shards',
-  'shardHash',
-  'noShards',
-  'lease',
-  'clockDrift',
-  'ackTimeout',
-  'releaseTimeout',
-  'flapHold',
-  'restartGrace',
-  'etcdEndpoints',
-  'livenessInterval',
-  'livenessRetries',
-  'dataDir',
-  'raftEndpoint',
-  'raftEndpointAdvertise',
-  'managementEndpoint',
-  'managementEndpointAdvertise',
-  'livenessEndpoint',
-  'livenessEndpointAdvertise',
-  'clientEndpoint',
-  'clientEndpointAdvertise',
-];
-
 /** Returns the node's role, which defaults to `non-member` if a service name is set. */
 export function kindOf(values: OptionValues, given: NodeOptions): NodeKind {
   return values.serviceName !== undefined && given.role === undefined ? 'non-member' : values.role;
@@ -88,12 +53,4 @@ export function seedConfig(config: NodeConfig, { keepsSnapshot }: { readonly kee
     rejoinAfterLeave: keepsSnapshot || config.rejoinAfterLeave,
     doors: new Set(open),
   };
-}
-
-/** Returns an error message for each given option that has no effect on a seed. */
-export function seedProblems(places: ReadonlyMap<OptionKey, string>): string[] {
-  return UNSUPPORTED_SEED_OPTIONS.flatMap((key) => {
-    const place = places.get(key);
-    return place === undefined ? [] : [`${place}: has no effect on a seed, which only gossips`];
-  });
 }

@@ -6,7 +6,8 @@ import { liveText, LiveView } from '../../cmd/funknode/live-view.ts';
 import { gatherSettings, resolveSettings } from '../../cmd/funknode/settings.ts';
 import { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { emptyDirectoryProblem } from '../../src/config/config-error.ts';
-import { idPrefixOf, seedConfig, seedProblems } from '../../src/config/service-node.ts';
+import { seedProblems } from '../../src/config/option-table.ts';
+import { idPrefixOf, seedConfig } from '../../src/config/service-node.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 
 function configOf(options: NodeOptions): NodeConfig {

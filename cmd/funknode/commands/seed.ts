@@ -1,6 +1,7 @@
 /** `funknode seed`: runs a node that only takes part in gossip, so that other nodes can join through it. */
 import { ConfigError } from '../../../src/config/node-config.ts';
-import { seedConfig, seedProblems } from '../../../src/config/service-node.ts';
+import { seedProblems } from '../../../src/config/option-table.ts';
+import { seedConfig } from '../../../src/config/service-node.ts';
 import { LiveView } from '../live-view.ts';
 import { resolveSettings, type Settings } from '../settings.ts';
 import { runNode } from './run.ts';

@@ -109,7 +109,13 @@ function endpointOption(
   schema: Option<Endpoint | undefined>['schema'],
   { alias, ...described }: Readonly<Record<'text' | 'expected' | 'fallback' | 'alias', string>>,
 ): Option<Endpoint | undefined> {
-  return option(schema, { group: 'Endpoints', valueName: 'host:port', aliases: [{ name: alias }], ...described });
+  return option(schema, {
+    group: 'Endpoints',
+    isNotForSeeds: true,
+    valueName: 'host:port',
+    aliases: [{ name: alias }],
+    ...described,
+  });
 }
 
 type CompactionValues = Pick<ClientValues, 'autoCompactionMode' | 'autoCompactionRetention'>;

@@ -46,6 +46,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
       .default('voter'),
     {
       group: 'Cluster',
+      isNotForSeeds: true,
       isSimulated: true,
       text: 'the node\'s role: "voter" takes part in Raft elections and replication, "non-voter" replicates the Raft log without voting, and "non-member" takes part in gossip only',
       expected: 'voter (primary), non-voter (secondary) or non-member (client)',
@@ -62,6 +63,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   ),
   serviceName: option(matching(NAME_PATTERN).optional(), {
     group: 'Cluster',
+    isNotForSeeds: true,
     isSimulated: true,
     text: 'run as a gossip-only non-member that publishes endpoints under this service name',
     expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',
@@ -77,6 +79,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   }),
   autoJoin: switchOption(true, {
     group: 'Cluster',
+    isNotForSeeds: true,
     text: 'promote joining nodes to voters as needed, and replace stopped voters with spare nodes',
   }),
   voters: option(
@@ -85,6 +88,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
       .default(5),
     {
       group: 'Cluster',
+      isNotForSeeds: true,
       isSimulated: true,
       text: 'target number of voters; a cluster tolerates one failure with 3 voters, two with 5, and three with 7',
       expected: '1, 3, 5 or 7',

@@ -48,6 +48,7 @@ export const CREATION_OPTIONS: OptionTable<CreationValues> = {
   }),
   minVoters: option(integerInRange(1, VOTERS_MAX).optional(), {
     group: 'Cluster',
+    isNotForSeeds: true,
     text: 'minimum number of voters. Shutting down nodes never reduces the voter count below this minimum; only `funkctl node rm` can do that. With --zeroconf, a cluster is created only when this many new nodes have found each other. The cluster uses the highest value set on any voter. To lower the minimum, set the lower value on every voter',
     expected: `a whole number from 1 to ${VOTERS_MAX}`,
     valueName: 'count',
@@ -56,6 +57,7 @@ export const CREATION_OPTIONS: OptionTable<CreationValues> = {
   }),
   replacementTimeout: option(duration(5_000, 3_600_000).optional(), {
     group: 'Cluster',
+    isNotForSeeds: true,
     text: "how long a stopping voter keeps running while a spare node catches up, if its exit would cost the quorum. Keep it 10s below the supervisor's stop timeout",
     expected: 'a duration from 5s to 1h',
     valueName: 'duration',
@@ -69,11 +71,13 @@ export const CREATION_OPTIONS: OptionTable<CreationValues> = {
   }),
   bootstrap: switchOption(false, {
     group: 'Discovery',
+    isNotForSeeds: true,
     text: 'create a new cluster. Use this option on one node only, and remove it after the first start; otherwise, the node will create a second cluster if it ever loses its data',
     aliases: [{ name: 'raft-bootstrap' }],
   }),
   bootstrapExpect: option(integerInRange(1, 1000).optional(), {
     group: 'Discovery',
+    isNotForSeeds: true,
     text: 'create a new cluster once this many nodes have discovered each other and none of them belongs to a cluster. On every node, set it to the total number of voters; do not use a lower number',
     expected: 'a whole number from 1 to 1000',
     valueName: 'count',
@@ -81,6 +85,7 @@ export const CREATION_OPTIONS: OptionTable<CreationValues> = {
   }),
   raiseTokens: switchOption(true, {
     group: 'Discovery',
+    isNotForSeeds: true,
     text: "derive a new cluster's first fencing tokens and revision from the current time, so that they keep rising if the cluster is created again. With false, they start at 1, as a machine without a correct clock or a 32-bit token column requires",
     isAdvanced: true,
   }),

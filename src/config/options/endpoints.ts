@@ -34,22 +34,26 @@ export const ENDPOINT_OPTIONS: OptionTable<EndpointValues> = {
   ),
   serfEndpoint: listenOption('gossip (UDP and TCP)', DEFAULT_PORTS.serf),
   serfEndpointAdvertise: advertiseOption('gossip'),
-  raftEndpoint: listenOption('Raft and shard leases (gRPC between nodes)', DEFAULT_PORTS.raft, 'listen-peer-urls'),
-  raftEndpointAdvertise: advertiseOption('Raft', 'initial-advertise-peer-urls'),
-  managementEndpoint: listenOption(
-    'the management API (funkctl and other gRPC clients)',
-    DEFAULT_PORTS.management,
-    'api-addr',
+  raftEndpoint: notForSeeds(
+    listenOption('Raft and shard leases (gRPC between nodes)', DEFAULT_PORTS.raft, 'listen-peer-urls'),
   ),
-  managementEndpointAdvertise: advertiseOption('management'),
-  livenessEndpoint: listenOption('liveness pings (UDP)', DEFAULT_PORTS.liveness),
-  livenessEndpointAdvertise: advertiseOption('liveness'),
+  raftEndpointAdvertise: notForSeeds(advertiseOption('Raft', 'initial-advertise-peer-urls')),
+  managementEndpoint: notForSeeds(
+    listenOption('the management API (funkctl and other gRPC clients)', DEFAULT_PORTS.management, 'api-addr'),
+  ),
+  managementEndpointAdvertise: notForSeeds(advertiseOption('management')),
+  livenessEndpoint: notForSeeds(listenOption('liveness pings (UDP)', DEFAULT_PORTS.liveness)),
+  livenessEndpointAdvertise: notForSeeds(advertiseOption('liveness')),
   httpEndpoint: listenOption(
     'the console, metrics, health checks and Prometheus service discovery (HTTP)',
     DEFAULT_PORTS.http,
   ),
   httpEndpointAdvertise: advertiseOption('HTTP'),
 };
+
+function notForSeeds<Value>({ schema, meta }: Option<Value>): Option<Value> {
+  return { schema, meta: { ...meta, isNotForSeeds: true } };
+}
 
 function listenOption(what: string, port: number, alias?: string): Option<Endpoint | undefined> {
   return option(bindEndpoint().optional(), {

@@ -8,6 +8,7 @@ import type { EtcdConfig, NodeConfig } from '../resolved-config.ts';
 export const ETCD_OPTIONS: OptionTable<EtcdValues> = {
   etcdEndpoints: option(httpAddresses().default([]), {
     group: 'Standalone etcd',
+    isNotForSeeds: true,
     text: 'use the etcd cluster at these URLs instead of the built-in Raft to elect the leader and store the shard map; use the same value on all nodes',
     expected: 'http://host:port or https://host:port, or a comma-separated list',
     valueName: 'url',

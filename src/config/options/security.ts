@@ -44,6 +44,7 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
   secure: switchOption(false, {
     group: 'Security',
+    isNotForSeeds: true,
     libraryText:
       'create a secured cluster, with TLS on every port and a credential required for every request. Set it for the initial start of the first node, which saves a credential for `root` where `funkctl` can find it',
     text: 'create a secured cluster, with TLS on every port and a credential required for every request. Use this option for the initial start of the first node, which then prints the command for adding other nodes. On a node that belongs to an existing cluster, this option starts securing that cluster',

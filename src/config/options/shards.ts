@@ -24,11 +24,13 @@ export const LEASE_MS: Readonly<Record<RaftProfile, number>> = {
 export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   shards: countOption([1, 65_535], DEFAULT_SHARD_COUNT, {
     group: 'Shards',
+    isNotForSeeds: true,
     isSimulated: true,
     text: 'number of shards in a new cluster; change it later with `funkctl shards resize`',
   }),
   shardHash: option(choice(['crc64', 'murmur3']).optional(), {
     group: 'Shards',
+    isNotForSeeds: true,
     isSimulated: true,
     text: 'hash that maps keys to shards in a new cluster. Choose crc64 only for clients that compute shards as clusterfunk does. An existing cluster keeps its hash',
     expected: 'crc64 or murmur3',
@@ -45,6 +47,7 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
   lease: option(duration(300, 60_000).optional(), {
     group: 'Shards',
+    isNotForSeeds: true,
     isSimulated: true,
     text: 'how long a node keeps serving its shards without contact with the leader. Setting it gives a new cluster a fixed timing, with the elections of --raft-profile fast unless you set that too; change it later with `funkctl timing`',
     expected: 'a duration from 300ms to 60s',
@@ -53,29 +56,39 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
   clockDrift: option(ratio(0, 0.2).default(0.02), {
     group: 'Shards',
+    isNotForSeeds: true,
     text: "how much faster or slower than real time each host's clock may run, so two clocks may differ by twice as much; this setting cannot be changed after the cluster is created",
     expected: 'a percentage from 0% to 20%',
     valueName: 'percentage',
     fallback: '2%',
   }),
-  noShards: switchOption(false, { group: 'Shards', isSimulated: true, text: 'do not assign shards to this node' }),
+  noShards: switchOption(false, {
+    group: 'Shards',
+    isNotForSeeds: true,
+    isSimulated: true,
+    text: 'do not assign shards to this node',
+  }),
   ackTimeout: durationOption([50, 60_000], 500, {
     group: 'Shards',
+    isNotForSeeds: true,
     isSimulated: true,
     text: 'how long the leader waits for a node to respond to a shard move; a node that takes longer loses its lease and all its shards. A long lease can extend it to half the lease, up to 3s',
   }),
   releaseTimeout: durationOption([0, 600_000], 30_000, {
     group: 'Shards',
+    isNotForSeeds: true,
     isSimulated: true,
     text: "how long a node's application may take to release shards that are moving, while the node keeps its lease and its other shards; it is never less than 80% of --ack-timeout",
   }),
   flapHold: durationOption([0, 600_000], 5_000, {
     group: 'Shards',
+    isNotForSeeds: true,
     isSimulated: true,
     text: 'how long to withhold shards from a node after it fails twice within five minutes. Each further failure doubles the delay, up to eight times this value; 0ms disables the delay',
   }),
   restartGrace: durationOption([0, 600_000], 0, {
     group: 'Shards',
+    isNotForSeeds: true,
     isSimulated: true,
     text: "how long to reserve a node's shards after a graceful shutdown, so that they do not move during a quick restart. Requests for those shards wait in the meantime. If set to 0ms, other nodes take over the shards before the node stops",
   }),

@@ -6,6 +6,7 @@ import type { OptionKey, StorageValues } from '../option-types.ts';
 export const STORAGE_OPTIONS: OptionTable<StorageValues> = {
   dataDir: option(matching(/^.+$/).optional(), {
     group: 'Data',
+    isNotForSeeds: true,
     text: 'directory for the Raft log, snapshots and the node ID',
     expected: 'a directory',
     valueName: 'directory',
