@@ -81,7 +81,7 @@ export async function claimItems(
   let claims: readonly (Claim | undefined)[] = [];
   let token: Revision | undefined;
   try {
-    const write = { compares, operations: [...reads, ...writes, ...also], subject: keys.all };
+    const write = { compares, operations: [...reads, ...writes, ...also], subject: keys.all, isContended: true };
     const { succeeded, revision, results } = await session.write(write);
     if (!succeeded) return undefined;
     token = revision;

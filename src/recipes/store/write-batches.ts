@@ -19,6 +19,8 @@ export interface Write {
    * independent, because all comparisons are evaluated first. Omit it if the comparisons often fail.
    */
   readonly subject?: string | undefined;
+  /** Whether other processes compete for the same keys, so that this write is the likely cause if its batch fails. */
+  readonly isContended?: boolean;
   /** The operations to perform if a comparison fails. They must be safe to repeat, and exclude a `subject`. */
   readonly otherwise?: readonly StoreOperation[];
   /** Whether a second copy of the write has no effect, so that it needs no duplicate detection. */
@@ -132,8 +134,11 @@ async function settle(members: readonly PendingWrite[], permit: Permit<FlowCall>
 /**
  * The halves are sent one after the other, to keep the order of the calls. Releases need no order, and would take
  * hundreds of round trips, because all of their comparisons fail when they are retried after a lost response.
+ * Contended writes are separated first, because a search for one lost claim among 32 acknowledgements takes ten.
  */
 async function split(members: readonly PendingWrite[], permit: Permit<FlowCall>): Promise<void> {
+  const byContention = [...Map.groupBy(members, ({ write }) => write.isContended === true).values()];
+  if (byContention.length > 1) return void (await Promise.all(byContention.map((part) => settle(part, permit))));
   const releases = members.filter(({ write }) => write.isIdempotent === true);
   const others = members.filter(({ write }) => write.isIdempotent !== true);
   const half = members.length >> 1;
