@@ -22,6 +22,16 @@ export interface TlsFiles {
   readonly key: string;
 }
 
+/** Creates a CA, and one certificate that serves both the user and the server. */
+export async function issueCertificate({ ca, cert, key }: TlsFiles, user: string): Promise<void> {
+  const fresh = ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '2'];
+  await runProgram('openssl', [...fresh, '-subj', '/CN=authority', '-keyout', `${ca}.key`, '-out', ca]);
+  const named = ['-subj', `/O=nodes/CN=${user}`, '-addext', 'subjectAltName=IP:127.0.0.1'];
+  const leaf = ['-addext', 'basicConstraints=critical,CA:FALSE'];
+  const signed = ['-CA', ca, '-CAkey', `${ca}.key`, '-keyout', key, '-out', cert];
+  await runProgram('openssl', [...fresh, ...named, ...leaf, ...signed]);
+}
+
 interface StatusResponse {
   readonly Endpoint: string;
   readonly Status: { readonly header: { readonly member_id: number }; readonly leader: number };

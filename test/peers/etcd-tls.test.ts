@@ -6,21 +6,11 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { freshClusterName, type LogLine, Scratch, settled } from '../e2e/support/node-process.ts';
-import { EtcdMembers, type TlsFiles } from './etcd-members.ts';
-import { pause, peerOrSkip, runProgram } from './peer.ts';
+import { EtcdMembers, issueCertificate } from './etcd-members.ts';
+import { pause, peerOrSkip } from './peer.ts';
 
 const USER = 'funk';
 const ADMIN: readonly string[] = ['--user', 'root:secret'];
-
-/** Creates a CA, and one certificate that serves both the user and the server. */
-async function issue({ ca, cert, key }: TlsFiles): Promise<void> {
-  const fresh = ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '2'];
-  await runProgram('openssl', [...fresh, '-subj', '/CN=authority', '-keyout', `${ca}.key`, '-out', ca]);
-  const named = ['-subj', `/O=nodes/CN=${USER}`, '-addext', 'subjectAltName=IP:127.0.0.1'];
-  const leaf = ['-addext', 'basicConstraints=critical,CA:FALSE'];
-  const signed = ['-CA', ca, '-CAkey', `${ca}.key`, '-keyout', key, '-out', cert];
-  await runProgram('openssl', [...fresh, ...named, ...leaf, ...signed]);
-}
 
 describe('a standalone etcd with certificates and users', () => {
   it('rejects a node without permission, which logs the reason once, joins when it is granted, and picks up new certificates', async (t) => {
@@ -28,7 +18,7 @@ describe('a standalone etcd with certificates and users', () => {
     await using scratch = new Scratch();
     const file = (name: string): string => join(scratch.directory, name);
     const tls = { ca: file('ca.pem'), cert: file('cert.pem'), key: file('key.pem') };
-    await issue(tls);
+    await issueCertificate(tls, USER);
     await using etcd = await EtcdMembers.start(scratch.directory, 1, tls);
     const cluster = freshClusterName();
     await etcd.ask('user', 'add', 'root:secret');
@@ -64,7 +54,7 @@ describe('a standalone etcd with certificates and users', () => {
     );
     await settled([node], { voters: 0 });
 
-    await issue(tls);
+    await issueCertificate(tls, USER);
     await node.waitFor('the new files', ({ fields }) => /reloaded the certificates/.test(String(fields['text'])));
     await etcd.stop(0);
     await etcd.restart(0);

@@ -11,10 +11,11 @@ import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { secretCredentials } from '../../src/client.ts';
-import { coordination } from '../../src/recipes.ts';
+import { coordination, type StoreAddress } from '../../src/recipes.ts';
 import { OLDEST_PEER, releasedBuildOrSkip } from '../compat/released-build.ts';
 import { freshClusterName, Scratch } from '../e2e/support/node-process.ts';
 import { SeverableProxy } from '../e2e/support/severable-proxy.ts';
+import { issueCertificate, type TlsFiles } from '../peers/etcd-members.ts';
 import { pause, PeerProcess, skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
 import { until } from '../support/until.ts';
@@ -59,20 +60,41 @@ class Victim {
 
 const local = (port: number): string => `127.0.0.1:${port}`;
 
-type Kind = 'funknode' | 'etcd' | 'embedded' | 'secured';
+interface Setup {
+  readonly store: 'funknode' | 'etcd' | 'embedded';
+  /** funknode is secured with a secret, and etcd with client certificates. */
+  readonly isSecured: boolean;
+  readonly folder: string;
+}
 
 const SECRET = 'kX3vQ9mB7tLw2ZpR8nYc4HdF6sJg1AeU5oNi0TxVbCq=';
 
+function tlsFiles({ folder }: Setup): TlsFiles {
+  return { ca: join(folder, 'ca.pem'), cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') };
+}
+
+function addressOf(setup: Setup, ports: readonly number[]): StoreAddress {
+  if (setup.store !== 'etcd' || !setup.isSecured) return { endpoints: ports.map(local) };
+  const { ca: caFile, cert: certFile, key: keyFile } = tlsFiles(setup);
+  return { endpoints: ports.map((port) => `https://${local(port)}`), caFile, certFile, keyFile };
+}
+
+function nodeWords({ store, isSecured }: Setup): [string, ...string[]] {
+  return ['env', ...(isSecured && store !== 'etcd' ? [`FUNKNODE_SECRET=${SECRET}`] : []), process.execPath];
+}
+
 /** Returns the command of a client, which the program in `root` runs. */
-function clientWords(kind: Kind, root: string, folder: string, args: readonly string[]): [string, ...string[]] {
+function clientWords(setup: Setup, root: string, source: object): [string, ...string[]] {
   const program = join(ROOT, 'dist/test/recipes/programs/checked-client.js');
   const recipes = pathToFileURL(join(root, 'dist/src/recipes.js')).href;
-  const variables = kind === 'secured' ? [`FUNKNODE_SECRET=${SECRET}`] : [];
-  return ['env', ...variables, process.execPath, program, recipes, join(folder, 'history'), ...args];
+  return [...nodeWords(setup), program, recipes, join(setup.folder, 'history'), JSON.stringify(source)];
 }
 
 /** A member's proxy carries the connections that its peers open to it. */
-async function startStore(kind: Kind, folder: string): Promise<{ ports: number[]; members: Victim[] }> {
+async function startStore(setup: Setup): Promise<{ ports: number[]; members: Victim[] }> {
+  const { store, isSecured, folder } = setup;
+  const tls = tlsFiles(setup);
+  if (store === 'etcd' && isSecured) await issueCertificate(tls, 'recipes');
   const places = [];
   for (const name of ['m1', 'm2', 'm3']) {
     const client = await freePort();
@@ -84,28 +106,32 @@ async function startStore(kind: Kind, folder: string): Promise<{ ports: number[]
   const peerUrls = places.map(({ name, proxy }) => `${name}=http://${local(proxy.port)}`).join();
   const seeds = places.map(({ gossip }) => local(gossip)).join();
   const members = places.map(({ name, client, peer, gossip, proxy }) => {
-    if (kind === 'embedded' || kind === 'secured') {
+    if (store === 'embedded') {
       const options = {
         ...{ nodeId: name, clusterName: cluster, interface: '127.0.0.1', bootstrapExpect: 3, join: seeds.split(',') },
         ...{ serfEndpoint: local(gossip), clientEndpoint: local(client), dataDir: join(folder, name) },
         ...{ raftEndpoint: local(peer), raftEndpointAdvertise: local(proxy.port) },
       };
-      return new Victim(clientWords(kind, ROOT, folder, [JSON.stringify(options)]), [proxy]);
+      return new Victim(clientWords(setup, ROOT, options), [proxy]);
     }
+    const clientUrl = `${isSecured ? 'https' : 'http'}://${local(client)}`;
     const etcd: [string, ...string[]] = [
       'etcd',
       ...['--name', name, '--initial-cluster', peerUrls, '--listen-peer-urls', `http://${local(peer)}`],
-      ...['--listen-client-urls', `http://${local(client)}`, '--advertise-client-urls', `http://${local(client)}`],
+      ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
+      ...(isSecured
+        ? ['--client-cert-auth', '--trusted-ca-file', tls.ca, '--cert-file', tls.cert, '--key-file', tls.key]
+        : []),
       ...['--initial-advertise-peer-urls', `http://${local(proxy.port)}`],
     ];
     const funknode: [string, ...string[]] = [
-      process.execPath,
+      ...nodeWords(setup),
       join(ROOT, 'dist/cmd/funknode/start.js'),
       ...['--node-id', name, '--cluster-name', cluster, '--interface', '127.0.0.1', '--bootstrap-expect', '3'],
       ...['--join', seeds, '--serf-endpoint', local(gossip), '--client-endpoint', local(client)],
       ...['--raft-endpoint', local(peer), '--raft-endpoint-advertise', local(proxy.port)],
     ];
-    return new Victim([...{ etcd, funknode }[kind], '--data-dir', join(folder, name)], [proxy]);
+    return new Victim([...{ etcd, funknode }[store], '--data-dir', join(folder, name)], [proxy]);
   });
   return { ports: places.map(({ client }) => client), members };
 }
@@ -141,10 +167,11 @@ function checkLocks(history: History): void {
   }
 }
 
-async function run(t: TestContext, kind: Kind): Promise<void> {
+async function run(t: TestContext, store: Setup['store'], isSecured: boolean): Promise<void> {
   const released = releasedBuildOrSkip(t, OLDEST_PEER);
   if (released === undefined) return;
   await using scratch = new Scratch();
+  const setup: Setup = { store, isSecured, folder: scratch.directory };
   const file = join(scratch.directory, 'history');
   writeFileSync(file, '');
   const history: History = (wanted) =>
@@ -152,11 +179,10 @@ async function run(t: TestContext, kind: Kind): Promise<void> {
       rest.split(' '),
     );
   const totals = (): number[] => ['done', 'held', 'count'].map((one) => history(one).length);
-  const { ports, members } = await startStore(kind, scratch.directory);
+  const { ports, members } = await startStore(setup);
   const remote: Victim[] = [];
-  const clients: Victim[] = kind === 'embedded' || kind === 'secured' ? [...members] : [];
-  // The released version knows no secret.
-  const roots = { embedded: [released.root], secured: [ROOT] }[kind as string] ?? [ROOT, ROOT, released.root];
+  const clients: Victim[] = store === 'embedded' ? [...members] : [];
+  const roots = store === 'embedded' ? [released.root] : [ROOT, ROOT, released.root];
   const progress = async (): Promise<void> => {
     const before = totals();
     const hasStarted = ({ process }: Victim): boolean => history('started').flat().includes(`${process.pid}`);
@@ -170,8 +196,11 @@ async function run(t: TestContext, kind: Kind): Promise<void> {
   try {
     for (const root of roots) {
       const proxies = await Promise.all(ports.map((port) => SeverableProxy.to(port)));
-      const endpoints = proxies.map(({ port }) => local(port));
-      remote.push(new Victim(clientWords(kind, root, scratch.directory, endpoints), proxies));
+      const address = addressOf(
+        setup,
+        proxies.map(({ port }) => port),
+      );
+      remote.push(new Victim(clientWords(setup, root, address), proxies));
     }
     clients.push(...remote);
     await progress();
@@ -182,8 +211,8 @@ async function run(t: TestContext, kind: Kind): Promise<void> {
       }
     for (const client of clients) client.process.signal('SIGUSR2');
     await until('the producers stop', () => history('stopped').length === clients.length || 'not yet', WAIT_MS);
-    const credentials = kind === 'secured' ? { credentials: secretCredentials(SECRET) } : {};
-    await using shared = coordination(ports.map(local), { namespace: 'checked', ...credentials });
+    const credentials = isSecured && store !== 'etcd' ? { credentials: secretCredentials(SECRET) } : {};
+    await using shared = coordination(addressOf(setup, ports), { namespace: 'checked', ...credentials });
     const counts = async (): Promise<string> => Object.values(await shared.queue('jobs').counts()).join();
     await until('the queue is empty', () => counts().then((text) => text === '0,0,0,0' || text, String), WAIT_MS);
   } finally {
@@ -192,14 +221,16 @@ async function run(t: TestContext, kind: Kind): Promise<void> {
   assert.deepEqual(history('error'), []);
   checkQueue(history);
   const versions = new Set(history('finished').map(([, version]) => version));
-  assert.equal(versions.size, kind === 'secured' ? 1 : 2, 'not all versions have finished items');
+  assert.equal(versions.size, 2, 'not all versions have finished items');
   checkLocks(history);
   assert.equal(new Set(history('count').flat()).size, history('count').length, 'a counter value was repeated');
   t.diagnostic(`items, locks and counter values: ${totals().join(', ')}`);
 }
 
-const TITLE = `recipes shared with ${OLDEST_PEER} keep their guarantees under faults`;
-it(`${TITLE} on funknode`, (t) => run(t, 'funknode'));
-it(`${TITLE} on embedded voters`, (t) => run(t, 'embedded'));
-it('recipes keep their guarantees under faults on secured embedded voters', (t) => run(t, 'secured'));
-it(`${TITLE} on etcd`, { skip: skipWithout('etcd') }, (t) => run(t, 'etcd'));
+for (const store of ['funknode', 'embedded', 'etcd'] as const)
+  for (const isSecured of [false, true])
+    it(
+      `recipes shared with ${OLDEST_PEER} keep their guarantees under faults: ${store}, ${isSecured ? 'secured' : 'plain'}`,
+      { skip: store === 'etcd' && (skipWithout('etcd') || skipWithout('openssl')) },
+      (t) => run(t, store, isSecured),
+    );

@@ -2,22 +2,23 @@
  * Uses a queue, locks and a counter until it is killed, and records its history for `real-faults.test.ts`. SIGUSR2
  * stops everything except its consumers. It also runs with the oldest peer.
  *
- * Usage: `checked-client.js RECIPES_MODULE_URL HISTORY_FILE ENDPOINT...`. Instead of the endpoints, it accepts the options
- * of a node to embed, as JSON.
+ * Usage: `checked-client.js RECIPES_MODULE_URL HISTORY_FILE SOURCE`. The source is a store's address, or the options of
+ * a node to embed, as JSON.
  */
 import { randomInt } from 'node:crypto';
 import { openSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FunkNode } from '../../../src/index.ts';
+import { FunkNode, type NodeOptions } from '../../../src/index.ts';
 import type * as Recipes from '../../../src/recipes.ts';
 
-const [moduleUrl = '', historyFile = '', ...endpoints] = process.argv.slice(2);
+const [moduleUrl = '', historyFile = '', sourceText = ''] = process.argv.slice(2);
 const { coordination } = (await import(moduleUrl)) as typeof Recipes;
 const OUTAGES = ['FUNK_UNREACHABLE', 'FUNK_OUTCOME_UNKNOWN', 'FUNK_LOST'];
 const history = openSync(historyFile, 'a');
-const node = endpoints[0]?.startsWith('{') === true ? new FunkNode(JSON.parse(endpoints[0])) : undefined;
+const source = JSON.parse(sourceText) as Recipes.StoreAddress | NodeOptions;
+const node = 'endpoints' in source ? undefined : new FunkNode(source);
 await node?.start();
-const shared = coordination(node ?? endpoints, { namespace: 'checked', ttlMs: 3_000 });
+const shared = coordination(node ?? (source as Recipes.StoreAddress), { namespace: 'checked', ttlMs: 3_000 });
 const queue = shared.queue('jobs', { maxAttempts: 1_000, retryDelayMs: 0, onError: () => undefined });
 const isCurrent = moduleUrl === new URL('../../../src/recipes.js', import.meta.url).href;
 const state = { isStopped: false, items: 0 };
