@@ -5,12 +5,6 @@ import { codeOnly, importsOf, lineAt } from './tools/source-text.ts';
 import { packageOf, readTracked, resolveRelative, type SourceFile, trackedPaths } from './tools/source-tree.ts';
 import { testFiles } from './tools/test-files.ts';
 
-/** The only import cycles, counting the imports of types. Each maps a file to the number of files in its cycle. */
-const CYCLES: Readonly<Record<string, number>> = {
-  // The runtime creates its components, which reach each other through it, and an entity's method can call entities.
-  'src/entities/runtime.ts': 27,
-};
-
 /**
  * Maps each directory in `src/` to the directories that it may import from. The public entry points, which are the
  * files directly in `src/`, may import anything.
@@ -217,7 +211,7 @@ describe('tidy: directories', () => {
     );
   });
 
-  it('has no import cycle but the listed ones, counting the imports of types', () => {
+  it('has no import cycle, counting the imports of types', () => {
     const files = trackedPaths()
       .filter((path) => /^(?:src|cmd)\/.*\.tsx?$/.test(path))
       .map(readTracked);
@@ -229,15 +223,11 @@ describe('tidy: directories', () => {
     };
     const reach = new Map(files.map(({ path }) => [path, reachedFrom(path)]));
     const cycleOf = (path: string): string[] => [...(reach.get(path) ?? [])].filter((to) => reach.get(to)?.has(path));
-    const unlisted = files
-      .map(({ path }) => cycleOf(path).sort())
-      .filter((cycle) => cycle.length > 0 && !cycle.some((path) => path in CYCLES));
+    const cycles = files.map(({ path }) => cycleOf(path).sort()).filter((cycle) => cycle.length > 0);
     none(
-      [...new Set(unlisted.map((cycle) => cycle.join(' ')))],
+      [...new Set(cycles.map((cycle) => cycle.join(' ')))],
       'move the shared type down, or declare the members that a component uses instead of importing their class',
     );
-    const sizes = Object.fromEntries(Object.keys(CYCLES).map((path) => [path, cycleOf(path).length]));
-    assert.deepEqual(sizes, CYCLES, 'a listed cycle must not grow; if it has shrunk, lower its number');
   });
 
   it('allows only the imports in the table', () => {

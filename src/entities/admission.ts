@@ -5,9 +5,9 @@
 import type { Timer } from '../model/ports/timers.ts';
 import type { ENTITY_STATES } from '../model/gossip/tags.ts';
 import { errorMessage } from '../model/text/error-text.ts';
+import type { BaseContext } from './base-context.ts';
 import { areRelated, type Manifest } from './classes.ts';
 import { EntityError } from './errors.ts';
-import type { EntityRuntime } from './runtime.ts';
 import { isRefusal } from './store/store.ts';
 
 interface ApplicationRecord {
@@ -26,6 +26,10 @@ const CHECKS_NEEDED = 3;
 /** The time that a node may need after writing the record until the others see its endpoint. */
 const PUBLISH_MS = 3_000;
 
+interface AdmissionContext extends BaseContext {
+  onAdmissionChanged(): void;
+}
+
 export class Admission {
   isAdmitted = false;
   refusal: Error | undefined;
@@ -33,7 +37,7 @@ export class Admission {
   problem: string | undefined;
   /** This is added to fencing tokens, so that they exceed those of earlier clusters on the same database. */
   tokenBase = 0;
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: AdmissionContext;
   /** A node that was already running keeps its shards during the check. */
   readonly #isLate: boolean;
   #cluster = '';
@@ -43,7 +47,7 @@ export class Admission {
   #streak = 0;
   #timer: Timer | undefined;
 
-  constructor(runtime: EntityRuntime) {
+  constructor(runtime: AdmissionContext) {
     this.#runtime = runtime;
     this.#isLate = runtime.node.state !== 'Invalid';
   }

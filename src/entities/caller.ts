@@ -6,21 +6,15 @@ import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { EntityError } from './errors.ts';
-import { CallLane } from './calls/lane.ts';
+import { CallLane, type LaneContext } from './calls/lane.ts';
 import { CHAIN_LENGTH_MAX } from './hosting/mailbox.ts';
 import { type CallId, OVERRUN_MS, type Reply, type Request } from './calls/messages.ts';
 import type { MethodRun } from './hosting/method-run.ts';
 import { OutgoingCall } from './calls/outgoing-call.ts';
+import type { Pacer } from './pacer.ts';
+import type { CallOptions } from './public-types.ts';
 import { CLOCK_SKEW_MS } from './store/receipts.ts';
-import type { EntityRuntime } from './runtime.ts';
 import { BUDGET_USED_UP, CallBudget, callBytes } from './call-budget.ts';
-
-export interface CallOptions {
-  /** The timeout for each call, including its retries, in milliseconds. Default: 10,000. */
-  readonly timeoutMs?: number;
-  /** Aborts calls, which then reject with the signal's reason. A method that has started still runs to its end. */
-  readonly signal?: AbortSignal;
-}
 
 type Target = Pick<Request, 'kind' | 'entity' | 'method' | 'payload'>;
 
@@ -37,10 +31,14 @@ const PENDING_MAX = 100_000;
 const ALARM_DEADLINE_MS = CLOCK_SKEW_MS - OVERRUN_MS;
 const NO_CHAIN: readonly string[] = [];
 
+interface CallerContext extends LaneContext {
+  readonly pacer: Pacer;
+}
+
 export class Caller {
   /** Identifies this caller in receipts. */
   readonly id: string = randomBytes(9).toString('base64url');
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: CallerContext;
   /** The calls whose IDs are in use, by their number. */
   readonly #pending: InFlightMap<number, OutgoingCall> = new InFlightMap();
   readonly #budget: CallBudget = new CallBudget();
@@ -55,7 +53,7 @@ export class Caller {
   /** The rejected calls of a burst share it, because their stack traces would take as much memory as the calls. */
   #overload: Error | undefined;
 
-  constructor(runtime: EntityRuntime) {
+  constructor(runtime: CallerContext) {
     this.#runtime = runtime;
   }
 

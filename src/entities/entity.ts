@@ -1,10 +1,22 @@
-/** The base class of entities, and the context in which their methods run. */
+/** The base class of entities, the context in which their methods run, and the interface through which they are called. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { types } from 'node:util';
 import { booleanValue, type Check, InvalidArgumentError, isObject, optional } from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { Entities } from './entities.ts';
-import type { MethodRun } from './hosting/method-run.ts';
+import type { EntityCounts } from '../model/workloads/entity-counts.ts';
+import type { CallOptions, EntityDetails, EntityInfo, EntityListOptions } from './public-types.ts';
+
+/** What an entity's members use of a `MethodRun`. */
+export interface RunningMethod {
+  readonly key: string;
+  readonly entities: Entities;
+  readonly signal: AbortSignal;
+  readonly runtime: { wall(): number };
+  readonly gate: { readonly stored: { readonly fencingToken: number } };
+  alarmAt: number | undefined;
+  isDestroyed: boolean;
+  wait(continuesOnTimeout: boolean): void;
+}
 
 /** These symbols are global, because a framework can bundle several copies of this module into one process. */
 const SHARED_RUNS: unique symbol = Symbol.for('funknode.entities.runs');
@@ -18,12 +30,12 @@ if (!(SHARED_RUNS in globalThis)) Object.defineProperty(globalThis, SHARED_RUNS,
  * timer that a method has created keeps this context, even if a pool then uses it for the callbacks of other code. It
  * attributes errors and can refuse a call, but never decides what a call means.
  */
-export const RUNS: AsyncLocalStorage<MethodRun | undefined> = Reflect.get(globalThis, SHARED_RUNS);
+export const RUNS: AsyncLocalStorage<RunningMethod | undefined> = Reflect.get(globalThis, SHARED_RUNS);
 
 if (!(SHARED_RUNNING in RUNS)) Object.defineProperty(RUNS, SHARED_RUNNING, { value: new WeakMap() });
 
 /** The running method of each entity. */
-export const RUNNING: WeakMap<Entity, MethodRun> = Reflect.get(RUNS, SHARED_RUNNING);
+export const RUNNING: WeakMap<Entity, RunningMethod> = Reflect.get(RUNS, SHARED_RUNNING);
 
 /** A longer delay is almost certainly a timestamp. */
 const DELAY_MS_MAX = 20 * 365 * 86_400_000;
@@ -128,7 +140,7 @@ export class Entity {
   }
 }
 
-function runOf(entity: Entity, member: string): MethodRun {
+function runOf(entity: Entity, member: string): RunningMethod {
   const run = RUNNING.get(entity);
   if (run !== undefined) return run;
   throw new InvalidArgumentError(`this.${member} is available only while one of the entity's methods is running`);
@@ -153,6 +165,35 @@ export type EntityRef<Instance extends Entity> = {
     ? (...args: Args) => Promise<Awaited<Result>>
     : never;
 };
+
+export interface Entities extends AsyncDisposable {
+  /**
+   * Returns a reference to the entity with this key. It costs nothing until you call one of its methods.
+   * @throws {InvalidArgumentError} if the class was not passed to `entities()`, or if the key is invalid.
+   */
+  get<Instance extends Entity>(Class: EntityClass<Instance>, key: string, options?: CallOptions): EntityRef<Instance>;
+  /**
+   * Resolves when every shard owner has the class, and the method if you name one. There is no timeout by default. With
+   * `timeoutMs`, it rejects with a `FUNK_TIMED_OUT` error that names the owners that lack it.
+   */
+  whenAvailable<Instance extends Entity>(
+    Class: EntityClass<Instance>,
+    method?: keyof Instance & string,
+    options?: CallOptions,
+  ): Promise<void>;
+  /** Lists the saved entities of a class, ordered by key. You can also pass the name of a removed class. */
+  list(Class: EntityClass | string, options?: EntityListOptions): Promise<EntityInfo[]>;
+  /** Reads an entity's saved state without activating it. Resolves with undefined if it has none. */
+  inspect(Class: EntityClass | string, key: string): Promise<EntityDetails | undefined>;
+  /** Deletes an entity's state and alarm through its owner, without activating it. Resolves with true if it existed. */
+  delete(Class: EntityClass | string, key: string): Promise<boolean>;
+  /** Lists the entities whose alarm has failed and is waiting for a retry, the most overdue first. */
+  failingAlarms(): Promise<EntityInfo[]>;
+  /** Returns this process's counters, which the node also exports as `funknode_entities_*` metrics. */
+  stats(): EntityCounts;
+  /** Stops hosting and calling entities. This happens automatically when the node stops. It does not move shards. */
+  close(): Promise<void>;
+}
 
 /** Returns the names of the methods that other nodes may call. */
 export function methodsOf(Class: EntityClass): Set<string> {

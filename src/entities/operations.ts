@@ -6,18 +6,23 @@ import {
   type EntityRecord,
   type EntityRequest,
 } from '../model/workloads/entity-requests.ts';
+import type { Caller } from './caller.ts';
 import { classOf, keyOf } from './calls/messages.ts';
+import type { CallContext } from './calls/outgoing-call.ts';
 import type { MethodRun } from './hosting/method-run.ts';
 import { checkClassName, checkKey } from './options.ts';
-import type { EntityRuntime } from './runtime.ts';
 import type { Due, Row } from './store/store.ts';
 import { readMeta } from './store/stored-entity.ts';
 
 /** This many rows of the maximum size fit in one response from the cluster's store. */
 const PAGE_SIZE = 40;
 
+export interface OperationContext extends CallContext {
+  readonly caller: Caller;
+}
+
 /** Resolves with the entities that were found or deleted. `run` is the method that makes the request. */
-export async function operate(runtime: EntityRuntime, request: EntityRequest, run?: MethodRun): Promise<EntityPage> {
+export async function operate(runtime: OperationContext, request: EntityRequest, run?: MethodRun): Promise<EntityPage> {
   checkRequest(request);
   runtime.caller.checkOpen();
   // Only an admitted node is known to have the right store.
@@ -47,7 +52,7 @@ function checkRequest(request: EntityRequest): void {
 }
 
 async function send(
-  runtime: EntityRuntime,
+  runtime: OperationContext,
   kind: 'inspect' | 'delete',
   entity: string,
   body: object,
@@ -58,7 +63,7 @@ async function send(
 }
 
 async function list(
-  runtime: EntityRuntime,
+  runtime: OperationContext,
   { className, after, limit }: Extract<EntityRequest, { kind: 'list' }>,
 ): Promise<EntityPage> {
   const store = runtime.database ?? runtime.clusterStore;
@@ -76,7 +81,7 @@ async function list(
 
 /** An alarm that fails stays due, so only the overdue rows need to be read. */
 async function listFailingAlarms(
-  runtime: EntityRuntime,
+  runtime: OperationContext,
   { after = '', limit }: Extract<EntityRequest, { kind: 'failingAlarms' }>,
 ): Promise<EntityPage> {
   const { store } = runtime;
@@ -101,7 +106,7 @@ function parsePosition(text: string): Due {
   return { dueAt: Number(dueAt), entity };
 }
 
-function toRecord({ placement }: EntityRuntime, entity: string, row: Row | undefined): EntityRecord {
+function toRecord({ placement }: OperationContext, entity: string, row: Row | undefined): EntityRecord {
   const meta = row && readMeta(row);
   return {
     className: classOf(entity),

@@ -6,8 +6,8 @@ import { shardIn } from '../model/shards/shard-hash.ts';
 import type { ShardMap } from '../model/shards/shard-map.ts';
 import { yieldedText } from '../model/text/no-map-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
+import type { BaseContext } from './base-context.ts';
 import { keyOf, MOVED, type Reply, type Request } from './calls/messages.ts';
-import type { EntityRuntime } from './runtime.ts';
 
 /** One process's right to serve a shard. */
 export interface ShardTenure {
@@ -38,10 +38,10 @@ export class Placement {
   isEndingResize = false;
   stopReason: string | undefined;
   endpoints: ReadonlyMap<string, Endpoint> = new Map();
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: BaseContext;
   readonly #tenures: Map<number, ShardTenure> = new Map();
 
-  constructor(runtime: EntityRuntime) {
+  constructor(runtime: BaseContext) {
     this.#runtime = runtime;
   }
 

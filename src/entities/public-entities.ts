@@ -13,16 +13,16 @@ import { optionFields } from '../io/option-fields.ts';
 import type { EntityCounts } from '../model/workloads/entity-counts.ts';
 import type { EntityPage, EntityRecord } from '../model/workloads/entity-requests.ts';
 import { whenAvailable } from './calls/availability.ts';
-import type { CallOptions } from './caller.ts';
 import { watchIfNested } from './hosting/containment.ts';
-import type { Entities, EntityDetails, EntityInfo, EntityListOptions } from './entities.ts';
-import type { MethodRun } from './hosting/method-run.ts';
-import { type Entity, type EntityClass, type EntityRef, RUNNING, RUNS } from './entity.ts';
+import type { Host } from './hosting/host.ts';
+import { currentRun, type MethodRun, runningMethodOf } from './hosting/method-run.ts';
+import type { Entities, Entity, EntityClass, EntityRef } from './entity.ts';
 import { EntityError } from './errors.ts';
 import { PAYLOAD_BYTES_MAX } from './calls/messages.ts';
-import { operate } from './operations.ts';
+import { operate, type OperationContext } from './operations.ts';
 import { checkKey } from './options.ts';
-import type { EntityRuntime } from './runtime.ts';
+import type { Pacer } from './pacer.ts';
+import type { CallOptions, EntityDetails, EntityInfo, EntityListOptions } from './public-types.ts';
 import { decodeValue, encodeValue, REFERENCE_PROTOTYPE } from './values.ts';
 
 const CALL_OPTIONS = optionFields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) });
@@ -30,14 +30,20 @@ const REFERENCE = { key: text, options: CALL_OPTIONS };
 /** Properties that `await`, JSON and test frameworks look up on any object. They must not turn into calls. */
 const NOT_METHODS: readonly unknown[] = ['then', 'toJSON', 'constructor', 'asymmetricMatch'];
 
+interface PublicContext extends OperationContext {
+  readonly host: Host;
+  readonly pacer: Pacer;
+  close(reason: Error): Promise<void>;
+}
+
 export class PublicEntities implements Entities {
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: PublicContext;
   /** The entity whose `this.entities` this object is, or undefined for the result of `entities()`. */
   readonly #owner: Entity | undefined;
   /** The ID of the run that has read `this.entities`, unless it was read in another async context. */
   readonly #runId: string | undefined;
 
-  constructor(runtime: EntityRuntime, owner?: Entity, runId?: string) {
+  constructor(runtime: PublicContext, owner?: Entity, runId?: string) {
     this.#runtime = runtime;
     this.#owner = owner;
     this.#runId = runId;
@@ -117,8 +123,8 @@ export class PublicEntities implements Entities {
    * earlier method has left would otherwise take a call ID, and a rerun would skip its own call with that ID.
    */
   get #run(): MethodRun | undefined {
-    const run = this.#owner && RUNNING.get(this.#owner);
-    return run !== undefined && (run.id === this.#runId || run === RUNS.getStore()) ? run : undefined;
+    const run = this.#owner && runningMethodOf(this.#owner);
+    return run !== undefined && (run.id === this.#runId || run === currentRun()) ? run : undefined;
   }
 
   #caller(): MethodRun | undefined {

@@ -2,13 +2,22 @@
 import type { CumulativeBuckets } from '../base/histogram.ts';
 import type { EntityClassStats } from '../model/workloads/entity-counts.ts';
 import type { Timer } from '../model/ports/timers.ts';
+import type { Admission } from './admission.ts';
+import type { BaseContext } from './base-context.ts';
 import { classOf } from './calls/messages.ts';
-import type { EntityRuntime } from './runtime.ts';
+import type { Entities } from './entity.ts';
+import type { Host } from './hosting/host.ts';
 
 const INTERVAL_MS = 1_000;
 
+interface ReportContext extends BaseContext {
+  readonly admission: Admission;
+  readonly host: Host;
+  readonly app: Entities;
+}
+
 /** Returns a function that stops the reports after a final one. */
-export function startReports(runtime: EntityRuntime): () => void {
+export function startReports(runtime: ReportContext): () => void {
   let reported = '';
   let timer: Timer;
   const send = (): void => {
@@ -35,7 +44,7 @@ export function startReports(runtime: EntityRuntime): () => void {
   };
 }
 
-function readClasses({ host, classes, isHost }: EntityRuntime): EntityClassStats[] {
+function readClasses({ host, classes, isHost }: ReportContext): EntityClassStats[] {
   const depths = new Map<string, number>();
   for (const { entity, size } of host.mailboxes())
     depths.set(classOf(entity), Math.max(size, depths.get(classOf(entity)) ?? 0));

@@ -1,4 +1,4 @@
-/** Connects the parts of the entity runtime to a node. They reach each other through this object's fields. */
+/** Connects the parts of the entity runtime to a node. It is the context of each part (base-context.ts). */
 import { applicationErrorReporter } from '../api/application-errors.ts';
 import { type EntityService, hostOf, type NodeHost } from '../api/node-host.ts';
 import { InvalidArgumentError } from '../base/arguments.ts';
@@ -8,7 +8,7 @@ import { SYSTEM_TIMERS } from '../io/system-timers.ts';
 import type { ReportFailure } from '../model/node/contained-failures.ts';
 import type { ServiceEndpoint } from '../model/endpoint.ts';
 import { type EntityCounts, noEntityCounts } from '../model/workloads/entity-counts.ts';
-import type { EntityOutcome, EntityRequest } from '../model/workloads/entity-requests.ts';
+import type { EntityOutcome, EntityPage, EntityRequest } from '../model/workloads/entity-requests.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { ENTITY_STATES, TAG_ENTITIES } from '../model/gossip/tags.ts';
@@ -16,13 +16,13 @@ import { errorMessage } from '../model/text/error-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { Admission } from './admission.ts';
 import { Alarms } from './alarms/alarms.ts';
+import type { BaseContext } from './base-context.ts';
 import { Caller } from './caller.ts';
 import { Classes } from './classes.ts';
 import { ClusterStore } from './store/cluster-store.ts';
 import { FirstShapes } from './store/first-shapes.ts';
 import { containCrashes } from './hosting/containment.ts';
-import type { Entities } from './entities.ts';
-import type { EntityClass } from './entity.ts';
+import type { Entities, Entity, EntityClass } from './entity.ts';
 import type { EntityNetwork, MapSource, SimulatedEntities } from './environment.ts';
 import { EntityError } from './errors.ts';
 import { Host } from './hosting/host.ts';
@@ -44,14 +44,12 @@ const PLACEMENT_EVENTS = /^(?:shard|lease|cluster|leaderChanged|endpointChanged|
 const RETRY_MS = 1_000;
 const LEADER_POLL_MS = 250;
 
-export class EntityRuntime implements EntityService {
+export class EntityRuntime implements BaseContext, EntityService {
   readonly node: FunkNode;
   readonly nodeHost: NodeHost;
-  /** Whether the node can own shards. Otherwise, it only makes calls, and needs no store. */
   readonly isHost: boolean;
   settings: Settings;
   readonly timers: Timers;
-  /** Returns the time in Unix milliseconds. */
   readonly wall: () => number;
   readonly network: EntityNetwork;
   readonly clusterStore: ClusterStore;
@@ -153,9 +151,17 @@ export class EntityRuntime implements EntityService {
     this.classes.register(classes);
   }
 
+  entitiesFor(owner: Entity | undefined, runId?: string): Entities {
+    return new PublicEntities(this, owner, runId);
+  }
+
+  operate(request: EntityRequest): Promise<EntityPage> {
+    return operate(this, request);
+  }
+
   async manage(request: EntityRequest): Promise<EntityOutcome> {
     try {
-      return await operate(this, request);
+      return await this.operate(request);
     } catch (error) {
       return { problem: errorMessage(error), code: String((error as { readonly code?: unknown } | undefined)?.code) };
     }

@@ -6,7 +6,7 @@ import { backoffMs } from '../../base/backoff.ts';
 import { nodeIdOf } from '../../model/ids.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
-import type { EntityRuntime } from '../runtime.ts';
+import type { BaseContext } from '../base-context.ts';
 
 export interface AlarmAttempts {
   readonly failures: number;
@@ -43,7 +43,7 @@ export function afterInterruption(before: AlarmAttempts | undefined, now: number
 }
 
 /** Returns when to consider the alarm again, or undefined if it may run now. */
-export function nextAttemptAt({ node, wall }: EntityRuntime, attempts: AlarmAttempts | undefined): number | undefined {
+export function nextAttemptAt({ node, wall }: BaseContext, attempts: AlarmAttempts | undefined): number | undefined {
   if (attempts?.interrupted === undefined) return undefined;
   const [count, at] = attempts.interrupted;
   const now = wall();

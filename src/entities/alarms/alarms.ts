@@ -6,8 +6,11 @@
 import { backoffMs } from '../../base/backoff.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import type { Timer } from '../../model/ports/timers.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { Caller } from '../caller.ts';
+import type { Host } from '../hosting/host.ts';
+import type { Placement } from '../placement.ts';
 import { ALARM_TIMEOUT_MS } from './alarm-ids.ts';
-import type { EntityRuntime } from '../runtime.ts';
 import type { Due } from '../store/store.ts';
 
 const SCAN_INTERVAL_MS = 10_000;
@@ -18,8 +21,14 @@ const RUNNING_MAX = 256;
 const RETRY_MS_MIN = 1_000;
 const RETRY_MS_MAX = 60_000;
 
+interface AlarmContext extends BaseContext {
+  readonly placement: Placement;
+  readonly caller: Caller;
+  readonly host: Host;
+}
+
 export class Alarms {
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: AlarmContext;
   /** An entry stays until its entity is woken, so it can be waiting for its timer or in `#ready`. */
   readonly #scheduled: Map<string, { readonly at: number; readonly timer: Timer }> = new Map();
   readonly #failures: Map<string, { readonly count: number; readonly retryAt: number }> = new Map();
@@ -34,7 +43,7 @@ export class Alarms {
   #scanTimer: Timer | undefined;
   #scan: 'idle' | 'running' | 'outdated' | 'closed' = 'idle';
 
-  constructor(runtime: EntityRuntime) {
+  constructor(runtime: AlarmContext) {
     this.#runtime = runtime;
   }
 

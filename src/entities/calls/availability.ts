@@ -1,17 +1,17 @@
 /** Waits until every shard owner has a class or a method, by asking the owners. */
 import { abortable, sleep } from '../../api/abortable.ts';
-import type { CallOptions } from '../caller.ts';
 import type { Manifest } from '../classes.ts';
 import { EntityError } from '../errors.ts';
+import type { OperationContext } from '../operations.ts';
+import type { CallOptions } from '../public-types.ts';
 import { controlRequest } from './messages.ts';
-import type { EntityRuntime } from '../runtime.ts';
 
 const POLL_MS = 500;
 const REPLY_MS = 2_000;
 const NAMED_MAX = 5;
 
 export function whenAvailable(
-  runtime: EntityRuntime,
+  runtime: OperationContext,
   className: string,
   method: string | undefined,
   { timeoutMs, signal }: CallOptions,
@@ -49,7 +49,7 @@ export function whenAvailable(
 }
 
 /** An owner that does not respond counts as having no classes. */
-async function describe({ links, timers }: EntityRuntime, owner: string): Promise<Manifest> {
+async function describe({ links, timers }: OperationContext, owner: string): Promise<Manifest> {
   const text = await new Promise<string>((resolve) => {
     const timer = timers.after(REPLY_MS, () => {
       attempt.cancel('gone');

@@ -7,19 +7,21 @@
  */
 import { backoffMs } from '../../base/backoff.ts';
 import type { Timer } from '../../model/ports/timers.ts';
-import type { OutgoingCall } from './outgoing-call.ts';
+import { LAST_REPLIES_MS } from './messages.ts';
+import type { CallContext, OutgoingCall } from './outgoing-call.ts';
 import type { Place } from '../placement.ts';
-import type { EntityRuntime } from '../runtime.ts';
 
 const RETRY_MS_MIN = 5;
 const RETRY_MS_MAX = 250;
-/** A previous owner sends its last replies before a graceful move, but they can arrive after the new shard map. */
-export const LAST_REPLIES_MS = 250;
+
+export interface LaneContext extends CallContext {
+  readonly caller: { nextLaneNumber(): number };
+}
 
 export class CallLane {
   /** Why the calls that are not in flight are waiting. */
   reason: string | undefined;
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: LaneContext;
   readonly #entity: string;
   readonly #calls: Set<OutgoingCall> = new Set();
   #place: Place | undefined;
@@ -30,7 +32,7 @@ export class CallLane {
   #retryTimer: Timer | undefined;
   #moveTimer: Timer | undefined;
 
-  constructor(runtime: EntityRuntime, entity: string) {
+  constructor(runtime: LaneContext, entity: string) {
     this.#runtime = runtime;
     this.#entity = entity;
   }

@@ -2,9 +2,11 @@
 import { InFlightMap } from '../../base/in-flight-map.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
-import type { Channel, ChannelListener } from '../environment.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { Channel, ChannelListener, EntityNetwork } from '../environment.ts';
+import type { Host } from '../hosting/host.ts';
 import { BrokenLanes, Job } from '../hosting/job.ts';
-import { LAST_REPLIES_MS } from './lane.ts';
+import type { Placement } from '../placement.ts';
 import {
   type CancelReason,
   controlRequest,
@@ -13,10 +15,10 @@ import {
   encodeReply,
   encodeRequest,
   isFinal,
+  LAST_REPLIES_MS,
   type Reply,
   type Request,
 } from './messages.ts';
-import type { EntityRuntime } from '../runtime.ts';
 
 /** A request that has been sent. */
 export interface Attempt {
@@ -41,14 +43,20 @@ interface Link {
 const SILENCE_MS = 5_000;
 const CHECK_MS = 1_000;
 
+interface LinkContext extends BaseContext {
+  readonly network: EntityNetwork;
+  readonly placement: Placement;
+  readonly host: Host;
+}
+
 export class Links {
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: LinkContext;
   readonly #links: Map<string, Link> = new Map();
   readonly #accepted: Set<Channel> = new Set();
   readonly #ownBrokenLanes: BrokenLanes = new BrokenLanes();
   #lastId = 0;
 
-  constructor(runtime: EntityRuntime) {
+  constructor(runtime: LinkContext) {
     this.#runtime = runtime;
   }
 

@@ -4,6 +4,8 @@
 export const PAYLOAD_BYTES_MAX: number = 1024 * 1024;
 /** A method that has started has this long after its deadline to finish, on any owner. Then it is abandoned. */
 export const OVERRUN_MS = 10_000;
+/** A previous owner sends its last replies before a graceful move, but they can arrive after the new shard map. */
+export const LAST_REPLIES_MS = 250;
 /** The calls that a call leads to, at any depth, time out no later than this long after its deadline. */
 export const NESTED_OVERRUN_MS: number = 3 * OVERRUN_MS;
 /** No method runs under a call's ID this long after its deadline. One second is for the messages in transit. */

@@ -11,23 +11,29 @@
 import type { RequestTrace } from '../../routing/shared/request-trace.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
+import type { Admission } from '../admission.ts';
+import type { BaseContext } from '../base-context.ts';
 import { EntityError } from '../errors.ts';
 import type { Job } from '../hosting/job.ts';
-import type { CallLane } from './lane.ts';
-import type { Attempt } from './links.ts';
+import type { Attempt, Links } from './links.ts';
 import { type CancelReason, EXPIRED, ID_LIFETIME_MS, MOVED, OVERRUN_MS, type Reply, type Request } from './messages.ts';
 import type { MethodRun } from '../hosting/method-run.ts';
-import type { Place } from '../placement.ts';
-import type { EntityRuntime } from '../runtime.ts';
+import type { Place, Placement } from '../placement.ts';
 import { decodeError } from './sent-errors.ts';
 
 type Outcome = Reply | { readonly error: unknown };
+
+export interface CallContext extends BaseContext {
+  readonly placement: Placement;
+  readonly admission: Admission;
+  readonly links: Links;
+}
 
 export interface CallSpec {
   readonly request: Omit<Request, 'epoch' | 'timeoutMs' | 'trace'>;
   /** The deadline on the monotonic clock. */
   readonly until: number;
-  readonly lane: CallLane;
+  readonly lane: { readonly reason: string | undefined; onRetry(number: number, reason: string): void };
   /** The method that makes the call, if it is nested. */
   readonly run: MethodRun | undefined;
   /** The call from whose ID this one's is derived. */
@@ -51,7 +57,7 @@ const STARTED_RESIZE_MS = 700;
 export class OutgoingCall {
   /** The lane number of the attempt whose reply is outstanding. */
   sentUnder: number | undefined;
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: CallContext;
   readonly #spec: CallSpec;
   #timer: Timer;
   /** The attempt that the owner still has. */
@@ -79,7 +85,7 @@ export class OutgoingCall {
   /** The owners whose connection broke during an attempt, by epoch. */
   #lostOwners: Map<number, string> | undefined;
 
-  constructor(runtime: EntityRuntime, spec: CallSpec) {
+  constructor(runtime: CallContext, spec: CallSpec) {
     this.#runtime = runtime;
     this.#spec = spec;
     const timeoutMs = Math.max(0, Math.ceil(spec.until - runtime.timers.now()));

@@ -7,6 +7,8 @@ import { AlarmIds } from '../alarms/alarm-ids.ts';
 import { fingerprint } from '../digest.ts';
 import { type Entity, type EntityClass, invoke } from '../entity.ts';
 import { EntityError } from '../errors.ts';
+import type { FirstShapes } from '../store/first-shapes.ts';
+import type { Warnings } from '../warnings.ts';
 import type { Job } from './job.ts';
 import { Mailbox } from './mailbox.ts';
 import {
@@ -18,18 +20,17 @@ import {
   PAYLOAD_BYTES_MAX,
   type Reply,
 } from '../calls/messages.ts';
-import { MethodRun } from './method-run.ts';
+import { MethodRun, type RunContext } from './method-run.ts';
 import { OutputGate } from './output-gate.ts';
 import type { ShardTenure } from '../placement.ts';
 import { findResult, type Receipts, wasBusy, withReceipt } from '../store/receipts.ts';
-import type { EntityRuntime } from '../runtime.ts';
 import { decodeError, encodeError } from '../calls/sent-errors.ts';
 import type { InitialFields } from '../store/initial-fields.ts';
 import { privateFieldOf } from './private-fields.ts';
 import { lacksNestedDeletions, loadState } from '../store/loaded-state.ts';
 import { checkState, encodeState, nanError } from '../store/state.ts';
 import { isRefusal } from '../store/store.ts';
-import { FencedError, StoredEntity } from '../store/stored-entity.ts';
+import { FencedError, type StoreContext, StoredEntity } from '../store/stored-entity.ts';
 import { containsNaN, encodeValue } from '../values.ts';
 
 type Step = 'activate' | 'call' | 'alarm';
@@ -38,6 +39,13 @@ type Step = 'activate' | 'call' | 'alarm';
 const ALARM_DRIFT_MS = 10;
 const NO_RESULT: Reply = { kind: 'result', payload: 'null' };
 const DESTROYED: Reply = { kind: 'retry', payload: 'onActivate has destroyed the entity' };
+
+export type ActivationContext = RunContext &
+  StoreContext & {
+    readonly firstShapes: FirstShapes;
+    readonly warnings: Warnings;
+    readonly host: { onIdle(activation: Activation): void };
+  };
 
 export class Activation {
   readonly entity: string;
@@ -48,7 +56,7 @@ export class Activation {
   /** The mailbox and the gate exist only while there are calls, because most entities are idle. */
   mailbox: Mailbox | undefined;
   #gate: OutputGate | undefined;
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: ActivationContext;
   #stored: StoredEntity | undefined;
   #instance: Entity | undefined;
   /** The digest of the state after the last successful method. A copy would double the entity's memory. */
@@ -58,7 +66,7 @@ export class Activation {
   #initialFields: InitialFields | undefined;
   #declaresState = false;
 
-  constructor(runtime: EntityRuntime, entity: string) {
+  constructor(runtime: ActivationContext, entity: string) {
     this.#runtime = runtime;
     this.entity = entity;
   }

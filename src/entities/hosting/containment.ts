@@ -1,7 +1,6 @@
 /** Keeps a mistake in one method from killing its process, and a retry from carrying the mistake to the next owner. */
-import { RUNS } from '../entity.ts';
 import { EntityError } from '../errors.ts';
-import type { MethodRun } from './method-run.ts';
+import { currentRun, type MethodRun } from './method-run.ts';
 import { encodeError } from '../calls/sent-errors.ts';
 
 /** A promise whose rejection is reported if the method has not handled it by its end. */
@@ -50,14 +49,14 @@ export function containCrashes(): void {
 function onUncaught(error: unknown, origin: NodeJS.UncaughtExceptionOrigin): void {
   if (origin !== 'unhandledRejection') return;
   if (process.listenerCount('uncaughtException') > 0 || process.hasUncaughtExceptionCaptureCallback()) return;
-  const run = RUNS.getStore();
+  const run = currentRun();
   if (run !== undefined)
     process.once('uncaughtException', () => run.runtime.reportUncaught(error, `code that ${run.name} started`));
 }
 
 /** Fails the call whose method ends the process, and the calls here that wait for it, so that none is retried. */
 function onExit(code: number): void {
-  const run = RUNS.getStore();
+  const run = currentRun();
   if (run === undefined) return;
   const { host, links, placement } = run.runtime;
   const message = `${run.name} made node ${placement.self} exit with code ${code}, so the call is not retried`;

@@ -1,15 +1,13 @@
 /** Holds this node's live entities, admits requests to them, and evicts those that are idle or have moved away. */
 import { InFlightMap } from '../../base/in-flight-map.ts';
-import type { EntityRequest } from '../../model/workloads/entity-requests.ts';
+import type { EntityPage, EntityRequest } from '../../model/workloads/entity-requests.ts';
 import type { Timer } from '../../model/ports/timers.ts';
-import { Activation } from './activation.ts';
+import { Activation, type ActivationContext } from './activation.ts';
 import { EntityError, type EntityErrorCode } from '../errors.ts';
 import type { Job } from './job.ts';
 import type { Mailbox } from './mailbox.ts';
 import { classOf, MOVED, OUT_OF_ORDER, type Reply, type Request } from '../calls/messages.ts';
-import { operate } from '../operations.ts';
 import { CLOCK_SKEW_MS } from '../store/receipts.ts';
-import type { EntityRuntime } from '../runtime.ts';
 import { encodeError } from '../calls/sent-errors.ts';
 import { encodeValue } from '../values.ts';
 import { BUDGET_USED_UP, CallBudget, callBytes } from '../call-budget.ts';
@@ -18,8 +16,10 @@ import { BUDGET_USED_UP, CallBudget, callBytes } from '../call-budget.ts';
 const RECORDS_BYTES_MAX = 2_000_000;
 const FORBIDDEN: Reply = refuse('FUNK_FORBIDDEN', "a non-member's certificate only allows it to call methods");
 
+type HostContext = ActivationContext & { operate(request: EntityRequest): Promise<EntityPage> };
+
 export class Host {
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: HostContext;
   readonly #busy: InFlightMap<string, Activation> = new InFlightMap();
   /** The least recently used entity comes first. */
   readonly #idle: Map<string, Activation> = new Map();
@@ -34,7 +34,7 @@ export class Host {
   /** The number of method runs so far, from which their IDs are derived. */
   runs = 0;
 
-  constructor(runtime: EntityRuntime) {
+  constructor(runtime: HostContext) {
     this.#runtime = runtime;
   }
 
@@ -140,7 +140,7 @@ export class Host {
 
   async #inspect({ payload }: Request): Promise<Reply> {
     try {
-      const page = await operate(this.#runtime, JSON.parse(payload) as EntityRequest);
+      const page = await this.#runtime.operate(JSON.parse(payload) as EntityRequest);
       return {
         kind: 'result',
         payload: encodeValue({ ...page, next: page.next ?? '' }, 'the result', RECORDS_BYTES_MAX),

@@ -1,7 +1,7 @@
 /** A request on its owner's side, from its arrival until its reply, and the connection that it came from. */
 import type { Histogram } from '../../base/histogram.ts';
+import type { BaseContext } from '../base-context.ts';
 import { EntityError } from '../errors.ts';
-import type { Mailbox } from './mailbox.ts';
 import {
   type CancelReason,
   EXPIRED,
@@ -13,7 +13,6 @@ import {
   WITHDRAWN,
 } from '../calls/messages.ts';
 import type { FinishedCall } from '../store/receipts.ts';
-import type { EntityRuntime } from '../runtime.ts';
 import { decodeError } from '../calls/sent-errors.ts';
 
 /** A postponed call runs for the last time this long before its deadline, or after half of its time if that is later. */
@@ -38,6 +37,12 @@ export class BrokenLanes {
   }
 }
 
+/** What a job uses of its `Mailbox`. */
+interface JobQueue {
+  remove(job: Job): boolean;
+  reject(reply: Reply, matches: (job: Job) => boolean): void;
+}
+
 export class Job {
   readonly request: Request;
   /** The deadline on the monotonic clock. */
@@ -55,14 +60,14 @@ export class Job {
   /** Whether a nested call may have changed something. */
   hasEffects: boolean;
   hasEnded = false;
-  mailbox: Mailbox | undefined;
+  mailbox: JobQueue | undefined;
   /** Lets the shard move. It is set from the start of the method until the reply or a harmless `waitFor`. */
   endHold: (() => void) | undefined;
   /** Receives the time until the reply, unless the call is postponed or must be sent again. */
   durations: Histogram | undefined;
   /** Called once the job has ended and is not busy. */
   onFinished: (() => void) | undefined;
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: BaseContext;
   readonly #broken: BrokenLanes;
   #send: ((reply: Reply) => void) | undefined;
   #caller: 'waiting' | CancelReason = 'waiting';
@@ -74,7 +79,7 @@ export class Job {
   /** Whether the method has run in part, so that neither a cancellation nor the deadline removes the call. */
   #mustFinish: boolean;
 
-  constructor(request: Request, runtime: EntityRuntime, broken: BrokenLanes, send: (reply: Reply) => void) {
+  constructor(request: Request, runtime: BaseContext, broken: BrokenLanes, send: (reply: Reply) => void) {
     const { timeoutMs, waitMs = timeoutMs } = request;
     const now = runtime.timers.now();
     const awaitedMs = Math.min(timeoutMs, waitMs);

@@ -5,16 +5,29 @@ import type { Timer, Timers } from '../../model/ports/timers.ts';
 import { EntityError } from '../errors.ts';
 import type { Job } from './job.ts';
 import { EXPIRED, OUT_OF_ORDER, type Reply, WITHDRAWN } from '../calls/messages.ts';
-import type { MethodRun } from './method-run.ts';
 import { encodeError } from '../calls/sent-errors.ts';
 
 const PROBE_INTERVAL_MS = 200;
 /** The limit for the depth of nested calls, and for the number of entities that a probe visits. */
 export const CHAIN_LENGTH_MAX = 32;
 
+/** A call that a method has made to another entity. */
+export interface NestedCall {
+  readonly settled: Promise<unknown>;
+  /** Sends a probe to the entity that was called. See `Mailbox.probe`. */
+  probe(chain: readonly string[], visited: readonly string[]): Promise<readonly string[]>;
+}
+
+/** What the mailbox uses of a `MethodRun`. */
+interface CurrentRun {
+  readonly id: string;
+  readonly job: Job;
+  readonly nested: ReadonlySet<NestedCall>;
+}
+
 export class Mailbox {
   /** The method that is running. */
-  current: MethodRun | undefined;
+  current: CurrentRun | undefined;
   readonly entity: string;
   readonly #timers: Timers;
   readonly #handle: (job: Job) => Promise<void>;

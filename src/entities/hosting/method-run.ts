@@ -2,34 +2,45 @@
 import { RequestTrace } from '../../routing/shared/request-trace.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import type { Timer } from '../../model/ports/timers.ts';
+import type { BaseContext } from '../base-context.ts';
 import { digest } from '../digest.ts';
-import type { Entities } from '../entities.ts';
-import { type Entity, invoke, RUNNING, RUNS } from '../entity.ts';
+import { type Entities, type Entity, invoke, RUNNING, RUNS } from '../entity.ts';
 import { EntityError } from '../errors.ts';
 import type { Job } from './job.ts';
 import { type CallId, keyOf, OVERRUN_MS, type Reply } from '../calls/messages.ts';
+import type { Mailbox, NestedCall } from './mailbox.ts';
 import type { OutputGate } from './output-gate.ts';
-import type { ShardTenure } from '../placement.ts';
-import { PublicEntities } from '../public-entities.ts';
-import type { EntityRuntime } from '../runtime.ts';
+import type { Placement, ShardTenure } from '../placement.ts';
 import { decodeValue } from '../values.ts';
 import { findJournal, JOURNALS_LENGTH_MAX, withJournal } from '../store/receipts.ts';
 import { decodeError, encodeError } from '../calls/sent-errors.ts';
 import type { FieldPath } from '../store/initial-fields.ts';
 
-/** A call that a method has made to another entity. */
-export interface NestedCall {
-  readonly settled: Promise<unknown>;
-  /** Sends a probe to the entity that was called. See `Mailbox.probe`. */
-  probe(chain: readonly string[], visited: readonly string[]): Promise<readonly string[]>;
-}
-
 /** How long a method holds its shard while it waits for an entity whose own move makes no progress. */
 const STALLED_MOVE_MS = 3_000;
 const POSTPONED = new Error('waitFor has postponed this call; do not catch this error');
 
+export interface RunContext extends BaseContext {
+  readonly placement: Placement;
+  readonly caller: { readonly id: string; checkOpen(): void };
+  readonly host: { runs: number; mailboxes(): readonly Mailbox[] };
+  readonly links: { flushReplies(): void };
+  /** Returns the value of `this.entities` in a method of `owner`. */
+  entitiesFor(owner: Entity | undefined, runId?: string): Entities;
+  reportUncaught(error: unknown, operation: string): void;
+}
+
+/** Returns the run from which the current code descends. See `RUNS`. */
+export function currentRun(): MethodRun | undefined {
+  return RUNS.getStore() as MethodRun | undefined;
+}
+
+export function runningMethodOf(entity: Entity): MethodRun | undefined {
+  return RUNNING.get(entity) as MethodRun | undefined;
+}
+
 export class MethodRun {
-  readonly runtime: EntityRuntime;
+  readonly runtime: RunContext;
   readonly job: Job;
   readonly gate: OutputGate;
   readonly tenure: ShardTenure;
@@ -57,7 +68,7 @@ export class MethodRun {
   #onLost: (() => void) | undefined;
   #entities: Entities | undefined;
 
-  constructor(runtime: EntityRuntime, job: Job, gate: OutputGate, callId: CallId | undefined) {
+  constructor(runtime: RunContext, job: Job, gate: OutputGate, callId: CallId | undefined) {
     this.runtime = runtime;
     this.job = job;
     this.gate = gate;
@@ -75,8 +86,8 @@ export class MethodRun {
   }
 
   get entities(): Entities {
-    if (RUNS.getStore() !== this) return new PublicEntities(this.runtime, this.instance);
-    this.#entities ??= new PublicEntities(this.runtime, this.instance, this.id);
+    if (RUNS.getStore() !== this) return this.runtime.entitiesFor(this.instance);
+    this.#entities ??= this.runtime.entitiesFor(this.instance, this.id);
     return this.#entities;
   }
 

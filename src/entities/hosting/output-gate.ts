@@ -4,9 +4,9 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { AlarmAttempts } from '../alarms/alarm-attempts.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { Mailbox } from './mailbox.ts';
 import { type Receipts, unexpired } from '../store/receipts.ts';
-import type { EntityRuntime } from '../runtime.ts';
 import { isRefusal } from '../store/store.ts';
 import type { Alarm, StoredEntity } from '../store/stored-entity.ts';
 
@@ -33,13 +33,13 @@ export class OutputGate {
   attempts: AlarmAttempts | undefined;
   receipts: Receipts;
   failure: Failure | undefined;
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: BaseContext;
   readonly #mailbox: Mailbox;
   readonly #onFailure: (error: unknown) => void;
   #inFlight: Batch | undefined;
   #next: Batch | undefined;
 
-  constructor(runtime: EntityRuntime, stored: StoredEntity, mailbox: Mailbox, onFailure: (error: unknown) => void) {
+  constructor(runtime: BaseContext, stored: StoredEntity, mailbox: Mailbox, onFailure: (error: unknown) => void) {
     this.#runtime = runtime;
     this.stored = stored;
     this.#mailbox = mailbox;

@@ -10,14 +10,15 @@
  *
  * A row is due when its alarm is, when it can be removed, or when its expired receipts must be dropped.
  */
+import type { Admission } from '../admission.ts';
 import type { AlarmAttempts } from '../alarms/alarm-attempts.ts';
 import { AlarmIds, type BusyAlarm } from '../alarms/alarm-ids.ts';
+import type { BaseContext } from '../base-context.ts';
 import { EntityError } from '../errors.ts';
 import type { ShardTenure } from '../placement.ts';
 import { CLOCK_SKEW_MS, firstExpiry, lastExpiry, type Receipts, unexpired } from './receipts.ts';
-import type { EntityRuntime } from '../runtime.ts';
 import { joinState, splitState } from './state.ts';
-import type { Change, Row } from './store.ts';
+import type { Change, Row, WriteBatcher } from './store.ts';
 
 /** The number exceeds those of the entity's earlier alarms, because it is the `seq` of the alarm's nested calls. */
 export type Alarm = readonly [at: number, number: number];
@@ -75,6 +76,12 @@ const PRUNE_SLACK_MS = 60_000;
 const NO_RECEIPTS: Receipts = [];
 const EMPTY: Contents = { state: '', alarm: undefined, receipts: NO_RECEIPTS };
 
+export interface StoreContext extends BaseContext {
+  readonly admission: Admission;
+  readonly batcher: WriteBatcher;
+  readonly alarms: { schedule(entity: string, dueAt: number): void };
+}
+
 export class StoredEntity {
   version = 0;
   dueAt: number | undefined;
@@ -88,13 +95,13 @@ export class StoredEntity {
   alarmIds: AlarmIds | undefined;
   attempts: AlarmAttempts | undefined;
   readonly tenure: ShardTenure;
-  readonly #runtime: EntityRuntime;
+  readonly #runtime: StoreContext;
   readonly #entity: string;
   #tokenBase: number;
   /** Receipts are kept as text, which takes a fraction of the memory. */
   #receipts = '';
 
-  constructor(runtime: EntityRuntime, entity: string, tenure: ShardTenure) {
+  constructor(runtime: StoreContext, entity: string, tenure: ShardTenure) {
     this.#runtime = runtime;
     this.#entity = entity;
     this.tenure = tenure;

@@ -5,7 +5,7 @@ import { trace } from '@opentelemetry/api';
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
 import { hostOf } from '../../../src/api/node-host.ts';
 import { Entity, entities } from '../../../src/entities.ts';
-import { RUNS } from '../../../src/entities/entity.ts';
+import { currentRun } from '../../../src/entities/hosting/method-run.ts';
 import type { EntityRuntime } from '../../../src/entities/runtime.ts';
 import { startEntities } from '../entity-cluster.ts';
 import { gate } from '../gate.ts';
@@ -91,7 +91,7 @@ describe('entities', () => {
     class Listener extends Entity {
       async listen(): Promise<void> {
         this.signal.addEventListener('abort', () => {
-          name ??= RUNS.getStore()?.name ?? 'no method';
+          name ??= currentRun()?.name ?? 'no method';
           aborted.open();
         });
         reached.open();
