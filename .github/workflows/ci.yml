@@ -17,15 +17,15 @@ jobs:
       matrix:
         node: ['26.0.0', '26']
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: ${{ matrix.node }}
       - run: npm ci
       - run: npm test
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: test-logs-node-${{ matrix.node }}
@@ -39,7 +39,7 @@ jobs:
       image: node:26-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # test/compat builds released versions from the history.
           fetch-depth: 0
@@ -47,7 +47,7 @@ jobs:
       # Git refuses to work in a checkout that belongs to another user.
       - run: chown -R root:root . "$HOME"
       - run: .ci/run
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: test-logs

@@ -22,7 +22,7 @@ jobs:
       image: node:26-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # test/compat builds released versions from the history.
           fetch-depth: 0
@@ -30,12 +30,12 @@ jobs:
       # Git refuses to work in a checkout that belongs to another user.
       - run: chown -R root:root . "$HOME"
       - run: .ci/soak --part ${{ matrix.part }} --minutes 120
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: test-logs-${{ strategy.job-index }}
           path: /tmp/funknode-test-logs-*
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: comparison

@@ -61,7 +61,7 @@ services:
     security_opt: [no-new-privileges:true]
     volumes: [prometheus-login:/data]
   prometheus:
-    image: docker.io/prom/prometheus:v3.1.0
+    image: docker.io/prom/prometheus:v3.17.0
     # Prometheus does not start a job whose CA certificate is missing.
     entrypoint: [sh, -ec]
     command:
