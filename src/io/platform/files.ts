@@ -66,6 +66,16 @@ export function isAccessibleToOthers(path: string): boolean {
   return process.platform !== 'win32' && (fs.statSync(path).mode & 0o077) !== 0;
 }
 
+/**
+ * Returns whether only the containers of this Kubernetes pod can access the file. Whenever the kubelet mounts a volume
+ * for a pod with `fsGroup`, it lets that group read and write every file, and adds the pod's processes to the group.
+ */
+export function isPrivateToPod(path: string): boolean {
+  if (process.env['KUBERNETES_SERVICE_HOST'] === undefined) return false;
+  const { mode, gid } = fs.statSync(path);
+  return (mode & 0o007) === 0 && process.getgroups?.().includes(gid) === true;
+}
+
 /** Returns true if a regular file's mode lets all users read it. It is always false on Windows. */
 export function isReadableByAll(path: string): boolean {
   const stats = process.platform === 'win32' ? undefined : fs.statSync(path, { throwIfNoEntry: false });

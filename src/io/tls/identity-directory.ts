@@ -27,7 +27,7 @@ import {
 } from '../storage/durable-files.ts';
 import type { CertificateAuthority } from './certificate-authority.ts';
 import type { TlsMaterial } from './tls-identity.ts';
-import { isAccessibleToOthers, renameSync } from '../platform/files.ts';
+import { isAccessibleToOthers, isPrivateToPod, renameSync } from '../platform/files.ts';
 
 const DIRECTORY = 'tls';
 const NODE = 'node.pem';
@@ -187,7 +187,7 @@ export class IdentityDirectory {
   restrictPermissions(): string[] {
     return [NODE, CA_FILE, NEXT_CA_FILE, GOSSIP_KEYS].flatMap((name) => {
       const path = join(this.path, name);
-      if (!existsSync(path) || !isAccessibleToOthers(path)) return [];
+      if (!existsSync(path) || !isAccessibleToOthers(path) || isPrivateToPod(path)) return [];
       const was = `${path} contains secrets, and other users of this machine could read or write it`;
       try {
         chmodSync(path, FILE_MODE);
