@@ -8,7 +8,9 @@ import { attempt, guideBlock, guideCode, scenario, setUpPodman, sh } from '../sc
 
 const GUIDE = 'kubernetes.md';
 const [BUILD = '', WRITE_SECRET = '', UP = ''] = guideBlock(GUIDE, 'podman build').trim().split('\n');
-const IN_DIRECTORY = 'cd /checkout/examples/deploy &&';
+/** A writable copy of the checkout, because the guide creates a file in it. */
+const CHECKOUT = '/scratch/checkout';
+const IN_DIRECTORY = `cd ${CHECKOUT}/examples/deploy &&`;
 const COMPOSE = `${IN_DIRECTORY} podman compose`;
 const NODES = ['node1', 'node2', 'node3'];
 const BUILD_TIMEOUT_MS = 900_000;
@@ -42,7 +44,9 @@ async function importPrometheus(): Promise<void> {
 
 before(async () => {
   await setUpPodman();
-  await sh(`cd /checkout && ${BUILD}`, BUILD_TIMEOUT_MS);
+  await sh(`mkdir ${CHECKOUT} upper work
+    mount -t overlay -o lowerdir=/checkout,upperdir=upper,workdir=work overlay ${CHECKOUT}`);
+  await sh(`cd ${CHECKOUT} && ${BUILD}`, BUILD_TIMEOUT_MS);
 });
 
 scenario('a node runs as PID 1 without privileges, stops gracefully, and keeps its data in the volume', async () => {
@@ -82,8 +86,8 @@ scenario('a container stops on a SIGTERM that arrives while its node is starting
 
 scenario('compose.yaml forms a cluster that Prometheus scrapes, and that survives a kill and a restart', async () => {
   await importPrometheus();
-  await sh(`cd /checkout && ${WRITE_SECRET}`);
-  await using up = new SpawnedProcess('bash', ['-ec', UP], { name: 'compose', cwd: '/checkout', detached: true });
+  await sh(`cd ${CHECKOUT} && ${WRITE_SECRET}`);
+  await using up = new SpawnedProcess('bash', ['-ec', UP], { name: 'compose', cwd: CHECKOUT, detached: true });
   await up.waitUntil('a running node', () => /Operational/u.exec(up.output) ?? undefined, WAIT_MS);
   await untilHealthy();
   const members = await sh(`${IN_DIRECTORY} ${guideCode(GUIDE, 'exec node1')}`);
