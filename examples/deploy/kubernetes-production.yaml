@@ -41,7 +41,12 @@ spec:
           restartPolicy: OnFailure
           automountServiceAccountToken: false
           enableServiceLinks: false
-          securityContext: { runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534, fsGroup: 65534 }
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 65534
+            runAsGroup: 65534
+            fsGroup: 65534
+            seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
               image: funknode
@@ -54,6 +59,9 @@ spec:
               env:
                 - name: FUNKNODE_SECRET
                   valueFrom: { secretKeyRef: { name: membership, key: secret } }
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities: { drop: [ALL] }
               volumeMounts:
                 - { name: backups, mountPath: /backups }
           volumes:

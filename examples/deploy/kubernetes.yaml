@@ -1,5 +1,5 @@
-# Runs three voters. Push the image built from examples/deploy/Containerfile to your registry, set its name below, and
-# run:
+# Runs three voters on Kubernetes 1.34 or later. Push the image built from examples/deploy/Containerfile to your
+# registry, set its name below, and run:
 # openssl rand -base64 32 | kubectl create secret generic membership --from-file secret=/dev/stdin
 # kubectl apply -f examples/deploy/kubernetes.yaml
 apiVersion: v1
@@ -50,6 +50,7 @@ spec:
   # The first start requires all pods. Updates still replace one pod at a time, each after the previous one is ready.
   podManagementPolicy: Parallel
   # DNS caches the headless Service's addresses for 30 s. With this delay, an update does not replace them all that fast.
+  # Kubernetes ignores it for Parallel pods before version 1.34.
   minReadySeconds: 15
   selector: { matchLabels: { app: membership } }
   template:
@@ -82,11 +83,18 @@ spec:
             - --bootstrap-expect=3
             - --min-voters=3
             - --deployment=$(REVISION)
+            # The nodes' certificates include these names. Replace cluster.local if your cluster has another domain.
+            - --console-name=membership-client,membership-client.$(POD_NAMESPACE),membership-client.$(POD_NAMESPACE).svc
+            - --console-name=membership-client.$(POD_NAMESPACE).svc.cluster.local
+            - --console-name=membership,membership.$(POD_NAMESPACE),membership.$(POD_NAMESPACE).svc
+            - --console-name=membership.$(POD_NAMESPACE).svc.cluster.local
           env:
             - name: FUNKNODE_SECRET
               valueFrom: { secretKeyRef: { name: membership, key: secret } }
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             # This changes with each update of the StatefulSet, and with each `kubectl rollout restart`.
             - name: REVISION
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['controller-revision-hash']" } }

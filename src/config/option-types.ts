@@ -727,9 +727,9 @@ export interface AccessOptions {
    */
   readonly authTokenTtl?: number | undefined;
   /**
-   * Public host name under which the console, /metrics and /sd are served without TLS, such as the name of a proxy; not
-   * needed for IP addresses or private network names. Accepts a host name without a scheme or port (such as
-   * ops.example.com), or a comma-separated list. Default: none.
+   * Another host name of this node, such as the name of a proxy or a Kubernetes Service. A certificate from the
+   * cluster's CA includes it. Without TLS, the console, /metrics and /sd reject other public names. Accepts a host name
+   * without a scheme or port (such as ops.example.com), or a comma-separated list. Default: none.
    */
   readonly consoleName?: string | readonly string[] | undefined;
 }

@@ -42,7 +42,10 @@ export async function startKubernetes(): Promise<void> {
 
 let currentNamespace: string | undefined;
 
-/** Deletes the previous namespace, and creates one that all later `kubectl` commands in this process use. */
+/**
+ * Deletes the previous namespace, and creates one that all later `kubectl` commands in this process use. It admits only
+ * pods that meet the `restricted` Pod Security level.
+ */
 export async function useNamespace(name: string): Promise<void> {
   if (currentNamespace !== undefined)
     await sh(`kubectl delete statefulsets,deployments --all
@@ -52,7 +55,8 @@ export async function useNamespace(name: string): Promise<void> {
   process.env['KUBECONFIG'] = `${KUBECONFIG}-${name}`;
   await sh(`cp ${KUBECONFIG} "$KUBECONFIG"
     kubectl config set-context --current --namespace ${name}
-    kubectl create namespace ${name}`);
+    kubectl create namespace ${name}
+    kubectl label namespace ${name} pod-security.kubernetes.io/enforce=restricted`);
   await succeeds('kubectl get serviceaccount default');
 }
 
@@ -226,6 +230,15 @@ async function buildImages(): Promise<void> {
       podman build --network host -t $name $name
       podman push --tls-verify=false --compression-level 1 $name ${REGISTRY}/library/$name
     done`);
+}
+
+/** Builds the image `tools`, which adds etcdctl and grpcurl to the image `funknode`. */
+export async function buildToolsImage(): Promise<void> {
+  write('tools/Containerfile', 'FROM funknode\nCOPY etcdctl grpcurl /usr/local/bin/');
+  await sh(`cd ${DIRECTORY}/tools
+    cp /usr/bin/etcdctl /opt/kubernetes/bin/grpcurl .
+    podman build --network host -t tools .
+    podman push --tls-verify=false --compression-level 1 tools ${REGISTRY}/library/tools`);
 }
 
 /** Builds the image `shop-python` from the tarball, with the `protoc` command at the top of service.py. */

@@ -16,9 +16,9 @@ export const CACHE: string =
 const BUILD_TIMEOUT_S = 3_600;
 const SERVER_PACKAGES = 'systemd systemd-sysv dbus sudo cron iproute2 procps curl ca-certificates';
 const TOOL_PACKAGES = `systemd-container podman podman-compose netavark aardvark-dns runc containerd catatonit busybox
-  containernetworking-plugins iptables nftables conntrack etcd-server docker-registry prometheus`;
+  containernetworking-plugins iptables nftables conntrack etcd-server etcd-client docker-registry prometheus`;
 const PYTHON_PACKAGES = 'python3-aiohttp python3-grpcio python3-protobuf protobuf-compiler';
-const KUBERNETES_PACKAGES = 'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 coredns';
+const KUBERNETES_PACKAGES = 'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 coredns grpcurl';
 const INSTALL_HINTS: Readonly<Record<string, string>> = {
   debootstrap: 'install the Debian package debootstrap',
   micromamba: 'install it from https://mamba.readthedocs.io, because Node.js and Kubernetes come from conda-forge',
@@ -29,7 +29,7 @@ export interface Roots {
   readonly server: string;
   /** The server, plus container engines and the parts of Kubernetes that Debian has. It is the sandbox's root. */
   readonly tools: string;
-  /** The Kubernetes programs and CoreDNS. */
+  /** The Kubernetes programs, CoreDNS and grpcurl. */
   readonly kubernetes: string;
   /** The files of a substitute for the Containerfile's base image: busybox, glibc and Node.js. */
   readonly image: string;

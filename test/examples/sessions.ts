@@ -607,6 +607,7 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
   },
   { page: 'docs/guides/other-languages.md', block: 'kubectl apply', because: 'test/deploy/ runs it on Kubernetes' },
   { page: 'docs/guides/kubernetes.md', block: 'kubectl apply', because: 'test/deploy/ runs it on Kubernetes' },
+  { page: 'docs/guides/kubernetes.md', block: 'grpcurl', because: 'test/deploy/ runs it on Kubernetes' },
   {
     page: SERVERS,
     block: 'useradd',

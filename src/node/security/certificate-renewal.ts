@@ -60,7 +60,9 @@ export class CertificateRenewal implements Disposable {
   checkAddresses(): void {
     const certificate = new X509Certificate(this.#deps.security.identity.material.certificate);
     const isMissing = (host: string): boolean => isIP(host) !== 0 && certificate.checkIP(host) === undefined;
-    if (hostsOf(this.#deps.config()).some(isMissing)) this.#addressAttempts = 0;
+    const lacksName = (name: string): boolean => certificate.checkHost(name) === undefined;
+    const config = this.#deps.config();
+    if (hostsOf(config).some(isMissing) || config.consoleName.some(lacksName)) this.#addressAttempts = 0;
     this.#schedule();
   }
 

@@ -361,13 +361,14 @@ export function storedNodeId(config: NodeConfig): NodeId | undefined {
 }
 
 /** Returns the addresses and host names that clients may use to reach the node. */
-export function hostsOf({ endpoints, interface: on }: NodeConfig): readonly string[] {
+export function hostsOf({ endpoints, interface: on, consoleName }: NodeConfig): readonly string[] {
   const hosts = [
     on.address,
     on.defaultAddress ?? on.address,
     hostname(),
     ...ownNames().names,
     ...Object.values(endpoints).map(({ advertise }) => advertise.host),
+    ...consoleName,
   ];
   return [...new Set(hosts)].filter((host) => /^[\w.:-]+$/.test(host) && host !== '0.0.0.0' && host !== '::');
 }

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import type { TestContext } from 'node:test';
 import { parseAllDocuments } from 'yaml';
 import { until } from '../../support/until.ts';
-import { buildPythonImage, startKubernetes, succeeds, useNamespace } from '../kubernetes-cluster.ts';
+import { buildPythonImage, buildToolsImage, startKubernetes, succeeds, useNamespace } from '../kubernetes-cluster.ts';
 import type { HttpReport } from '../programs/http-load.ts';
 import type { StoreReport } from '../programs/store-load.ts';
 import { attempt, guideBlock, guideCode, PACKAGE, scenario, sh } from '../scenario.ts';
@@ -35,35 +35,47 @@ function namespace(name: string, deploy: () => Promise<void>): typeof scenario {
     });
 }
 
-/** Runs `action` while a pod runs one of the programs in `programs/`, and returns the program's report. */
-async function underLoad<Report>(command: readonly string[], action: () => Promise<void>): Promise<Report> {
-  const container = {
-    name: 'load',
-    image: 'shop',
+/** Runs `action` once a client's pod is ready. The pod gets the cluster's secret, or else a certificate in /tls. */
+async function withClient<Result>(container: object, action: () => Promise<Result>): Promise<Result> {
+  const hasTls = (await attempt('kubectl get secret shop-tls')).code === 0;
+  const defaults = {
+    name: 'client',
     env: [
       { name: 'FUNKNODE_SECRET', valueFrom: { secretKeyRef: { name: 'membership', key: 'secret', optional: true } } },
     ],
-    command: ['node', '--no-warnings', ...command],
     // Without a request, the pod gets almost no CPU time on a busy machine.
     resources: { requests: { cpu: '200m' } },
-    readinessProbe: { tcpSocket: { port: 8080 }, periodSeconds: 2 },
+    securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
+    volumeMounts: hasTls ? [TLS_MOUNT] : [],
   };
-  const hasTls = (await attempt('kubectl get secret shop-tls')).code === 0;
   const spec = {
     restartPolicy: 'Never',
     terminationGracePeriodSeconds: 0,
-    containers: [{ ...container, volumeMounts: hasTls ? [TLS_MOUNT] : [] }],
+    securityContext: { runAsNonRoot: true, runAsUser: 65534, seccompProfile: { type: 'RuntimeDefault' } },
+    containers: [{ ...defaults, ...container }],
     volumes: hasTls ? [{ name: 'tls', secret: { secretName: 'shop-tls' } }] : [],
   };
-  const metadata = { name: 'load', labels: { 'membership-client': 'true' } };
-  writeFileSync('load.json', JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata, spec }));
+  const metadata = { name: 'client', labels: { 'membership-client': 'true' } };
+  writeFileSync('client.json', JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata, spec }));
   try {
-    await sh('kubectl create -f load.json && kubectl wait --for=condition=Ready --timeout=90s pod/load');
-    await action();
-    return JSON.parse(await sh(`curl -fsS "$(kubectl get pod load -o jsonpath={.status.podIP}):8080"`)) as Report;
+    await sh('kubectl create -f client.json && kubectl wait --for=condition=Ready --timeout=90s pod/client');
+    return await action();
   } finally {
-    await sh('kubectl delete --ignore-not-found pod load');
+    await sh('kubectl delete --ignore-not-found pod client');
   }
+}
+
+/** Runs `action` while a pod runs one of the programs in `programs/`, and returns the program's report. */
+function underLoad<Report>(command: readonly string[], action: () => Promise<void>): Promise<Report> {
+  const container = {
+    image: 'shop',
+    command: ['node', '--no-warnings', ...command],
+    readinessProbe: { tcpSocket: { port: 8080 }, periodSeconds: 2 },
+  };
+  return withClient(container, async () => {
+    await action();
+    return JSON.parse(await sh(`curl -fsS "$(kubectl get pod client -o jsonpath={.status.podIP}):8080"`)) as Report;
+  });
 }
 
 /** Checks that `action` costs no lock and no write, neither through the clients' Service nor the headless one. */
@@ -140,6 +152,13 @@ const evict = (pod: string): string =>
 
 const TLS_MOUNT = { name: 'tls', mountPath: '/tls' };
 
+/** Returns the names in the StatefulSet's `--console-name` arguments, for the current namespace. */
+async function serviceNames(): Promise<string[]> {
+  const current = await sh('kubectl config view -o jsonpath={..namespace}');
+  const manifest = readFileSync('examples/deploy/kubernetes.yaml', 'utf8').replaceAll('$(POD_NAMESPACE)', current);
+  return [...manifest.matchAll(/--console-name=(\S+)/gu)].flatMap(([, names = '']) => names.split(','));
+}
+
 /** Creates the Secrets, and edits the manifests as the guide's section "Use your own certificates" says. */
 async function addTls(): Promise<void> {
   const newKey = '-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -noenc -days 2';
@@ -150,7 +169,7 @@ async function addTls(): Promise<void> {
       kubectl create secret generic $1-tls --from-file ca.crt --from-file tls.crt --from-file tls.key
     }
     issue membership -addext extendedKeyUsage=serverAuth,clientAuth \\
-      -addext subjectAltName=DNS:membership,DNS:membership-client
+      -addext subjectAltName=${(await serviceNames()).map((name) => `DNS:${name}`).join()}
     issue shop -addext extendedKeyUsage=clientAuth
     key=$(podman run --rm --network none --entrypoint '' funknode ${code('funkctl keygen')})
     kubectl create secret generic gossip --from-literal key="$key"`);
@@ -204,6 +223,44 @@ await startKubernetes();
 
 for (const variant of ['secret', 'tls']) {
   const voters = namespace(variant, () => deployVoters(variant === 'tls'));
+
+  voters("etcdctl and grpcurl work at the Services' names", async (t) => {
+    const [exportFiles = '', etcdctl = '', grpcurl = ''] = guideBlock(GUIDE, 'grpcurl').split('\n');
+    const inClient = (command: string): string => `kubectl exec client -- sh -ec 'cd /tmp; ${command}'`;
+    const names = await serviceNames();
+    const current = await sh('kubectl config view -o jsonpath={..namespace}');
+    assert.ok(names.includes(code('membership-client.NAMESPACE').replace('NAMESPACE', current)));
+    await buildToolsImage();
+    await sh(funkctl('kv put shop/1 by-name'));
+    if (variant === 'tls') {
+      await sh(funkctl('user grant shop --permission read'));
+      t.after(() => sh(funkctl('user revoke shop --permission read')));
+    }
+    await withClient({ image: 'tools', command: ['sleep', '3600'] }, async () => {
+      await sh(inClient(variant === 'tls' ? 'ln -s /tls certs' : exportFiles));
+      const at = (name: string, command: string): string => inClient(command.replace('membership-client', name));
+      for (const name of names) {
+        assert.equal(await sh(at(name, etcdctl)), 'shop/1\nby-name\n', name);
+        assert.match(await sh(at(name, grpcurl)), /"membership-\d"/u, name);
+      }
+      // The tools do verify the name, because they reject the Service's address.
+      const address = await sh('kubectl get service membership-client -o jsonpath={.spec.clusterIP}');
+      assert.match((await attempt(at(address, grpcurl))).output, /x509: /u);
+    });
+  });
+
+  voters('a replaced pod warns about its key only if the key was exposed', async () => {
+    const securityWarnings = async (): Promise<string[]> => {
+      await deletePods('membership-1');
+      await hasVoters(3);
+      const lines = (await sh('kubectl logs membership-1')).split('\n');
+      return lines.filter((line) => line.includes('"level":"warn"') && line.includes('"security"'));
+    };
+    assert.deepEqual(await securityWarnings(), []);
+    if (variant === 'tls') return;
+    await sh('kubectl exec membership-1 -- chmod o+r /data/tls/node.pem');
+    assert.match((await securityWarnings()).join(), /node\.pem contains secrets.*replace the cluster's certificates/u);
+  });
 
   voters('ten rollouts lose no lock and no write', (t) =>
     losesNothing(t, async () => {

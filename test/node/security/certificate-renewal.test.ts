@@ -49,4 +49,26 @@ describe('a voter’s certificate', () => {
     assert.ok(Date.parse(new X509Certificate(material.certificate).validTo) < Date.now() + 2_000);
     assert.deepEqual(new IdentityDirectory(dataDir).read()?.material, material);
   });
+
+  it('is renewed at the start if it lacks a name in --console-name', async (t) => {
+    const security = await openSecurity({
+      config,
+      nodeId: 'n1' as NodeId,
+      dataDir: tempDir('renamed'),
+      clusterId: undefined,
+      configuration: undefined,
+      peers: [],
+      signal: new AbortController().signal,
+      ...clock,
+    });
+    assert.ok(security !== undefined);
+    const named = { ...config, consoleName: ['ops.example.com'] };
+    const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
+    t.mock.timers.enable({ apis: ['setTimeout'] });
+    using _renewal = new CertificateRenewal({ security, handle, config: () => named, ...clock });
+    t.mock.timers.tick(30_000);
+    await new Promise(setImmediate);
+    const certificate = new X509Certificate(security.identity.material.certificate);
+    assert.equal(certificate.checkHost('ops.example.com'), 'ops.example.com');
+  });
 });

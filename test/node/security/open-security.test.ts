@@ -99,6 +99,37 @@ describe('a node’s identity', () => {
     assert.match(JSON.stringify(log.lines), /other users of this machine could read or write it/);
   });
 
+  it("does not count a pod's fsGroup as other users, but any other access", {
+    skip: skipOnWindows('file modes'),
+  }, async (t) => {
+    await openSecurity(securityStartFor('pod'));
+    const path = join(base, 'pod/tls/node.pem');
+    const { gid } = statSync(path);
+    const warns = async (mode: number, isPod: boolean, groups: readonly number[]): Promise<boolean> => {
+      t.mock.property(process, 'env', isPod ? { KUBERNETES_SERVICE_HOST: '10.96.0.1' } : {});
+      t.mock.property(process, 'getgroups', () => [...groups]);
+      chmodSync(path, mode);
+      log.lines.length = 0;
+      await openSecurity(securityStartFor('pod'));
+      t.mock.reset();
+      return JSON.stringify(log.lines).includes('contains secrets');
+    };
+    assert.equal(await warns(0o660, true, [gid]), false);
+    assert.equal(await warns(0o664, true, [gid]), true);
+    assert.equal(await warns(0o660, true, [gid + 1]), true);
+    assert.equal(await warns(0o660, false, [gid]), true);
+  });
+
+  it('is valid for the names in --console-name', async () => {
+    const names = ['membership-client', 'membership-client.shop.svc.cluster.local'];
+    for (const [at, options] of [{ secure: true }, { secret: 'k3Jx9vQ2mL7pW4zR8tY1uB6nC5eH0aDf' }].entries()) {
+      const config = resolveNodeConfig({ interface: '127.0.0.1', consoleName: names, ...options });
+      const security = await openSecurity(securityStartFor(`named-${at}`, { config }));
+      const certificate = new X509Certificate(security?.identity.material.certificate ?? '');
+      for (const name of names) assert.equal(certificate.checkHost(name), name);
+    }
+  });
+
   it('still accepts plaintext if the Raft group has another node whose address has not been saved yet', async () => {
     const clusterId = 'c'.repeat(22) as ClusterId;
     const others = [fakeMemberId('n2')];
