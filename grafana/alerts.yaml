@@ -43,13 +43,14 @@ groups:
           unless (funknode:problem{problem="NoLeader"} and on (job, namespace, cluster) funknode:problem{problem="ClusterStopped"})
           unless (funknode:problem{problem="NextLossStopsCluster"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
           unless (funknode:problem{problem="NodeDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
-          unless (funknode:problem{problem="NodeDown"} and on (job, namespace, cluster, subject) funknode:problem{problem="NodeFlapping"})
+          unless (funknode:problem{problem="NodeDown"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeFlapping|SecretsDiffer"})
           unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
-          unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|NodeFlapping"})
+          unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|NodeFlapping|SecretsDiffer"})
+          unless (funknode:problem{problem="NodeFlapping"} and on (job, namespace, cluster, subject) funknode:problem{problem="SecretsDiffer"})
           unless (funknode:problem{problem="VoterNotReplicating"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
-          unless (funknode:problem{problem="VoterNotReplicating"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"PortUnreachable|DiskFull|DiskStalled|DiskSlow"})
+          unless (funknode:problem{problem="VoterNotReplicating"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"ClockBlocksTls|SecretsDiffer|PortUnreachable|DiskFull|DiskStalled|DiskSlow"})
           unless (funknode:problem{problem="Waiting"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|SeveralClusters|ApplicationsDown"})
-          unless (funknode:problem{problem="Waiting"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping|PortUnreachable|VoterNotReplicating|DiskFull|ApplicationUnhealthy|NodeTooSmall"})
+          unless (funknode:problem{problem="Waiting"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"ClockBlocksTls|SecretsDiffer|NodeDown|MemberDown|NodeFlapping|PortUnreachable|VoterNotReplicating|DiskFull|ApplicationUnhealthy|NodeTooSmall"})
           unless (funknode:problem{problem="ShardsNotReassigned"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
           unless (funknode:problem{problem="ShardsUnserved"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
           unless (funknode:problem{problem="ApplicationsDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DatabaseDown|OwnerWithoutEntities"})
@@ -57,12 +58,13 @@ groups:
           unless (funknode:problem{problem="OwnerWithoutEndpoint"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown"})
           unless (funknode:problem{problem="OwnerWithoutTasks"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown"})
           unless (funknode:problem{problem="DatabaseDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
-          unless (funknode:problem{problem="PortUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown"})
+          unless (funknode:problem{problem="PortUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|SecretsDiffer"})
           unless (funknode:problem{problem="DiscoveredUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping|PortUnreachable"})
           unless (funknode:problem{problem="RoutedRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|ShardsUnserved|ShardsNotReassigned|OwnerWithoutEndpoint"})
           unless (funknode:problem{problem="StoreRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
           unless (funknode:problem{problem="WritesSlow"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DiskSlow|DiskStalled|Late"})
           unless (funknode:problem{problem="DiskStalled"} and on (job, namespace, cluster, subject) funknode:problem{problem="DiskSlow"})
+          unless (funknode:problem{problem="ClockSkew"} and on (job, namespace, cluster, subject) funknode:problem{problem="ClockBlocksTls"})
           unless (funknode:problem{problem="TasksFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
           unless (funknode:problem{problem="TasksStalled"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
           unless (funknode:problem{problem="TaskListsDiffer"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
@@ -402,6 +404,26 @@ groups:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The clock on {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} differs from the other nodes'' clocks'
           description: 'Synchronize the clocks with NTP. Schedules, delayed jobs, entity calls and certificates depend on them.'
 
+      - alert: FunknodeClockBlocksTls
+        expr: >-
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ClockBlocksTls"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ClockBlocksTls"}
+        for: 2m
+        labels: { severity: warning, problem: ClockBlocksTls, node: '{{ $labels.subject }}' }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The clock on {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} is so wrong that certificates are rejected'
+          description: 'Synchronize the clocks with NTP. The node then recovers automatically.'
+
+      - alert: FunknodeSecretsDiffer
+        expr: >-
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="SecretsDiffer"})
+        for: 2m
+        labels: { severity: warning, problem: SecretsDiffer }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Different secrets keep {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="SecretsDiffer"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} from communicating'
+          description: 'Restart each node that has missed a step, or has a wrong secret, with the others'' FUNKNODE_SECRET.'
+
       - alert: FunknodeStoreFull
         expr: >-
           group by (job, namespace, cluster) (funknode:problem:alerting{problem="StoreFull"})
@@ -668,7 +690,7 @@ groups:
       # A problem that newer nodes report, and that has no rule above.
       - alert: FunknodeProblem
         expr: >-
-          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeSilent|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutTasks|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|ClockSkew|MixedVersions|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|EtcdNotCompacted|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|TasksFailing|TasksStalled|TaskListsDiffer|TasksUndeclared|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
+          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeSilent|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutTasks|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|ClockSkew|ClockBlocksTls|SecretsDiffer|SecretChangeUnfinished|MixedVersions|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|EtcdNotCompacted|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|TasksFailing|TasksStalled|TaskListsDiffer|TasksUndeclared|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
         for: 2m
         labels: { severity: '{{ $labels.severity }}' }
         annotations:

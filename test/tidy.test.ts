@@ -90,6 +90,7 @@ const PUBLIC = [
   'src/io/storage/backup-store.ts',
   'src/io/storage/durable-files.ts',
   'src/io/offline/offline-recovery.ts',
+  'src/io/tls/clock-text.ts',
   'src/io/tls/credential-file.ts',
   'src/io/offline/local-directories.ts',
   'src/io/transport/tcp-probe.ts',

@@ -34,6 +34,8 @@ export interface CheckReport {
 export interface Line extends Pick<CheckResult, 'name' | 'text' | 'value'> {
   /** Whether the measurement was impossible. */
   readonly isUnknown?: boolean;
+  /** A limit of the measurement, which is shown whatever the result is. */
+  readonly aside?: string;
 }
 
 /** Gives each line the text of its causes. A line that has only consequences refers to the line with their cause. */
@@ -48,7 +50,7 @@ export function buildReport(
   const shown = describeCauses(all, facts);
   const gradeOf = (name: string): Grade => GRADE_OF[all.find((one) => lineOf(one) === name)?.severity ?? 'healthy'];
 
-  const results = lines.map(({ name, text: measured, value, isUnknown }) => {
+  const results = lines.map(({ name, text: measured, value, isUnknown, aside }) => {
     const first = [...roots, ...all].find((condition) => lineOf(condition) === name);
     const rank = first === undefined ? roots.length : roots.indexOf(rootCause(first, all));
     const causeLine = lineOf(roots[rank]) ?? name;
@@ -57,8 +59,9 @@ export function buildReport(
     const isCause = grade !== 'ok' && (causeLine === name || gradeOf(causeLine) === 'ok');
     const findings = shown.filter((finding) => lineOf(finding) === (isCause ? causeLine : name));
     const otherwise = grade === 'ok' || isCause ? measured : `a consequence of the problem in "${causeLine}"`;
-    const text =
+    const verdict =
       findings.length === 0 ? otherwise : joinSentences(findings) + (name === 'loop' ? ` (${measured})` : '');
+    const text = aside === undefined ? verdict : `${verdict} (${aside})`;
     const problem = first?.problem && { problem: first.problem, subject: subjectsOf(first)[0] ?? '' };
     return { result: { name, grade, text, ...(value !== undefined && { value }), ...problem }, rank, isCause };
   });

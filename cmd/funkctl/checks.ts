@@ -12,13 +12,15 @@ import {
   countUnserved,
   isMissing,
   isReplicating,
+  isRunning,
   markDispensable,
   type MemberFacts,
 } from '../../src/model/health/member-facts.ts';
 import { PLAIN_CHECKS, type ProblemName } from '../../src/model/health/problems.ts';
 import { findConditions } from '../../src/model/health/rules.ts';
-import { noToleranceText, versionsText } from '../../src/model/health/sentences.ts';
-import { TAG_CLUSTER_ID } from '../../src/model/gossip/tags.ts';
+import { listNodes, noToleranceText, versionsText } from '../../src/model/health/sentences.ts';
+import { TAG_CLUSTER_ID, TAG_ROLE } from '../../src/model/gossip/tags.ts';
+import { groupBySecrets } from '../../src/model/security/secret-change.ts';
 import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
 import { NodeNames } from '../../src/model/text/node-names.ts';
 import { buildReport, type CheckReport, type Line } from './check-report.ts';
@@ -43,6 +45,11 @@ export interface ClusterReading {
   readonly members: readonly ClusterMember[];
   /** The readings, keyed by node ID. Nodes that did not respond are omitted. */
   readonly nodes: ReadonlyMap<string, NodeReading>;
+  /**
+   * The nodes that this machine cannot reach, although nothing shows that they are down. They have a reading if the
+   * connected node has forwarded the call.
+   */
+  readonly remote?: ReadonlySet<string>;
   /** The owners in the active shard map. Empty until the first map exists. */
   readonly owners: readonly { readonly nodeId: string; readonly boot: number; readonly shardCount: number }[];
 }
@@ -60,11 +67,12 @@ export function runChecks(reading: ClusterReading, options: CheckOptions): Check
       text: facts.shardCount === 0 ? 'there is no shard map' : 'all shards are served',
       value: facts.unserved,
     },
-    nodesLine(facts),
+    nodesLine(facts, reading, names),
     { name: 'disk', text: 'all disks have free space', value: affected('DiskFull', 'DiskLow', 'DiskStalled') },
     clocksLine(facts, names),
     loopLine(facts, names),
     certificatesLine(facts, names),
+    ...secretLines(facts, reading, names),
     {
       name: 'versions',
       text: versionsText(facts),
@@ -94,7 +102,7 @@ function surveyFacts(reading: ClusterReading, thresholds: Thresholds): SurveyFac
   // With a standalone etcd, no node has a list of voters.
   const observer = source ?? statuses.find(({ waiting }) => waiting);
   const isSilent = ({ name, serfState, managementAddress }: ClusterMember): boolean =>
-    serfState === 'alive' && managementAddress !== '' && !reading.nodes.has(name);
+    serfState === 'alive' && managementAddress !== '' && !reading.nodes.has(name) && !reading.remote?.has(name);
   const nodes = [...reading.nodes.values()].map(({ status, aheadMs, roundTripMs }) => ({
     node: status.nodeId,
     waiting: status.waiting ?? undefined,
@@ -159,19 +167,52 @@ function votersLine(facts: ClusterFacts): Line {
   const voters = votersOf(facts);
   const value = spareVoters(facts);
   if (facts.leader === '')
-    return { name, text: 'no node knows a leader', isUnknown: true, ...(voters.length > 0 && { value }) };
+    return { name, text: 'no responding node knows a leader', isUnknown: true, ...(voters.length > 0 && { value }) };
   if (voters.length === 0) return { name, text: 'a standalone etcd holds the votes' };
   if (value === 0 && voters.every(isReplicating))
     return { name, text: noToleranceText(voters.length).slice(0, -1), value };
   return { name, text: `${Math.max(0, value)} of ${voters.length} voters can fail`, value };
 }
 
-function nodesLine({ members, survey: { nodes, silent } }: SurveyFacts): Line {
+function nodesLine(
+  { members, survey: { nodes, silent } }: SurveyFacts,
+  reading: ClusterReading,
+  names: NodeNames,
+): Line {
   const responding = nodes.length === 1 ? '1 node responds' : `${nodes.length} nodes respond`;
   const dispensable = members.filter(({ isDispensable }) => isDispensable).length;
   const note = `, and ${dispensable} failed ${dispensable === 1 ? 'member is' : 'members are'} no longer needed`;
   const value = members.filter(isMissing).length + silent.length;
-  return { name: 'nodes', text: `${responding}${dispensable === 0 ? '' : note}`, value };
+  const aside = remoteText(reading, names);
+  return { name: 'nodes', text: `${responding}${dispensable === 0 ? '' : note}`, value, ...(aside && { aside }) };
+}
+
+function remoteText({ remote = new Set(), nodes }: ClusterReading, names: NodeNames): string {
+  const all = [...remote].sort();
+  if (all.length === 0) return '';
+  const unread = all.filter((node) => !nodes.has(node));
+  const start = `this machine cannot reach ${listNodes(all, names)}`;
+  if (unread.length === 0) return `${start}, so the connected node forwarded the calls`;
+  return `${start}, and knows ${listNodes(unread, names)} only from gossip`;
+}
+
+/** Says whether the next step of a change is safe. A node that cannot report its secrets is unknown, not wrong. */
+function secretLines({ members }: SurveyFacts, reading: ClusterReading, names: NodeNames): Line[] {
+  const name = 'secret';
+  const [group] = groupBySecrets(members.filter(isRunning));
+  if (group === undefined) return [];
+  const funknodes = new Set(reading.members.filter(({ tags }) => TAG_ROLE in tags).map((member) => member.name));
+  const isExpected = (one: MemberFacts): boolean =>
+    one.isVoter || (funknodes.has(one.name) && (isRunning(one) || isMissing(one)));
+  const unknown = members.filter((one) => isExpected(one) && !(isRunning(one) && one.secrets)).map((one) => one.name);
+  const who = unknown.length === 0 ? 'all nodes' : 'the nodes that report it';
+  if (group.ids.length === 1) return [{ name, text: `${who} have the same secret` }];
+  const state = group.step === undefined ? 'have the same two secrets' : `have done step ${group.step} of the change`;
+  if (unknown.length === 0)
+    return [{ name, text: `all nodes ${state}, so the next step is safe once all clients have` }];
+  const why = 'a node reports no secret while it is down, is older than 0.12.0, or has joined with a token';
+  const text = `the next step may not be safe: check FUNKNODE_SECRET on ${listNodes(unknown, names)} (${why}); the others ${state}`;
+  return [{ name, text, isUnknown: true }];
 }
 
 function clocksLine(facts: ClusterFacts, names: NodeNames): Line {

@@ -1,5 +1,11 @@
 /** Queries all nodes of a cluster for `funkctl check`. */
-import { CallRefusedError, type ClusterMember, connectManagement, type ManagementClient } from '../../src/client.ts';
+import {
+  CallRefusedError,
+  type ClusterMember,
+  connectManagement,
+  type ManagementClient,
+  type NodeStatus,
+} from '../../src/client.ts';
 import { TAG_CLUSTER_ID, TAG_EP_RAFT } from '../../src/model/gossip/tags.ts';
 import { type ClusterReading, memberFacts, type NodeReading } from './checks.ts';
 
@@ -8,6 +14,8 @@ const CONCURRENCY = 32;
 export const REQUEST_TIMEOUT_MS = 3_000;
 /** A node takes 3 s to find that a peer's port is unreachable. */
 const PROBE_TIMEOUT_MS = 6_000;
+/** A forwarded call that has failed after this long has run into a timeout. */
+const SLOW_FAILURE_MS = 900;
 
 interface Overview extends Omit<ClusterReading, 'nodes'> {
   readonly leaderId: string;
@@ -17,8 +25,12 @@ export class ClusterSurvey {
   readonly #client: ManagementClient;
   /** The addresses that have timed out. Waiting for them again could exceed a monitoring system's own timeout. */
   readonly #timedOut: Set<string> = new Set();
+  /** The members for which the connected node has timed out too. */
+  readonly #silent: Set<string> = new Set();
   /** The service nodes that have responded, but do not know the users. They cannot be checked. */
   readonly #unchecked: Set<string> = new Set();
+  /** The connected node, which this machine may not be able to reach at its published address. */
+  #connected: Pick<Overview, 'nodeId' | 'leaderId'> | undefined;
 
   constructor(client: ManagementClient) {
     this.#client = client;
@@ -32,20 +44,49 @@ export class ClusterSurvey {
     const present = overview.members
       .filter((_, at) => facts[at]?.status === 'alive')
       .sort((a, b) => Number(b.raftState === 'Voter') - Number(a.raftState === 'Voter'));
+    const remote = new Set<string>();
     for (let at = 0; at < present.length; at += CONCURRENCY)
       await Promise.all(
         present.slice(at, at + CONCURRENCY).map(async (member) => {
-          const reading = await this.#call(member, (node) => readNode(node, probe, at === 0));
-          // Another node may have taken over the address.
-          if (reading?.status.nodeId === member.name) nodes.set(member.name, reading);
+          const options = { probe: probe && at === 0, withTags: at === 0 };
+          const direct = await this.#call(member, (node) => readNode(node, options));
+          // From this machine, the address may lead to another node, or even to another cluster.
+          if (direct !== undefined && isStatusOf(member, direct.status)) return void nodes.set(member.name, direct);
+          const forwarded = await this.#readForwarded(member, options.probe);
+          if (forwarded === 'silent') return;
+          remote.add(member.name);
+          if (forwarded !== 'unknown') nodes.set(member.name, forwarded);
         }),
       );
-    return { ...overview, members: overview.members.filter(({ name }) => !this.#unchecked.has(name)), nodes };
+    const members = overview.members.filter(({ name }) => !this.#unchecked.has(name));
+    return { ...overview, members, nodes, remote };
+  }
+
+  /**
+   * Has the connected node query a member that this machine cannot reach, as through a tunnel. The member is `silent` if
+   * that node gets no response either, and `unknown` if that node cannot forward the call.
+   */
+  async #readForwarded(member: ClusterMember, probe: boolean): Promise<NodeReading | 'silent' | 'unknown'> {
+    const { name, managementAddress } = member;
+    if (managementAddress === '' || this.#unchecked.has(name)) return 'silent';
+    // A node without a leader may be the one that is cut off, so its failure would say nothing about the member.
+    const failure = this.#connected?.leaderId === '' ? 'unknown' : 'silent';
+    if (this.#silent.has(name)) return failure;
+    const startedAt = performance.now();
+    try {
+      const reading = await readNode(this.#client, { node: name, probe, withTags: false });
+      return isStatusOf(member, reading.status) ? reading : 'unknown';
+    } catch (error) {
+      if (error instanceof CallRefusedError && error.status === 'PERMISSION_DENIED') return 'unknown';
+      if (performance.now() - startedAt > SLOW_FAILURE_MS) this.#silent.add(name);
+      return failure;
+    }
   }
 
   /** Prefers the leader's members and shard map, because the node that funkctl found may be the one that is cut off. */
   async #leadersOverview(): Promise<Overview> {
     const own = await readOverview(this.#client);
+    this.#connected = own;
     if (own.leaderId === own.nodeId) return own;
     const candidates = own.members.filter(({ name, kind }) =>
       own.leaderId === '' ? kind === 'voter' && name !== own.nodeId : name === own.leaderId,
@@ -67,6 +108,7 @@ export class ClusterSurvey {
     const { credentials } = this.#client;
     const startedAt = performance.now();
     try {
+      if (member.name === this.#connected?.nodeId) return await read(this.#client);
       using node = await connectManagement(address, {
         timeoutMs: REQUEST_TIMEOUT_MS,
         connectTimeoutMs: REQUEST_TIMEOUT_MS,
@@ -103,13 +145,25 @@ function withoutMap(error: unknown): { readonly map: null } {
   throw error;
 }
 
-/** Only the nodes that test ports are asked for their tags, because gossip may not have spread the results yet. */
-async function readNode(node: ManagementClient, probe: boolean, testsPorts: boolean): Promise<NodeReading> {
-  if (probe && testsPorts) await node.status({ probe, timeoutMs: PROBE_TIMEOUT_MS });
+function isStatusOf({ name, tags }: ClusterMember, { nodeId, clusterId }: NodeStatus): boolean {
+  return nodeId === name && (clusterId === '' || (tags[TAG_CLUSTER_ID] ?? clusterId) === clusterId);
+}
+
+interface ReadOptions {
+  /** The node to read, if it is not the connected one. */
+  readonly node?: string;
+  readonly probe: boolean;
+  /** Only the nodes that test ports are asked for their tags, because gossip may not have spread the results yet. */
+  readonly withTags: boolean;
+}
+
+async function readNode(client: ManagementClient, { probe, withTags, ...target }: ReadOptions): Promise<NodeReading> {
+  const bound = { timeoutMs: REQUEST_TIMEOUT_MS };
+  if (probe) await client.status({ ...target, probe, timeoutMs: PROBE_TIMEOUT_MS });
   const requestedAt = Date.now();
-  const { status } = await node.status();
+  const { status } = await client.status({ ...target, ...bound });
   const roundTripMs = Date.now() - requestedAt;
-  const own = testsPorts ? await node.members({ name: status.nodeId.replaceAll('.', '\\.') }) : undefined;
+  const own = withTags ? await client.members({ name: status.nodeId.replaceAll('.', '\\.') }, bound) : undefined;
   const tags = own?.members.find(({ name }) => name === status.nodeId)?.tags;
   return { status, tags, roundTripMs, aheadMs: status.nowMs - requestedAt - roundTripMs / 2 };
 }

@@ -23,6 +23,7 @@ import { unlessSecret } from '../../src/base/secret-text.ts';
 import { withHosts } from '../../src/io/tls/secure-options.ts';
 import { PEM_BYTES_MAX, readUserFile } from '../../src/io/user-file.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
+import { reportsClock } from '../../src/io/tls/clock-text.ts';
 import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
 import { errorMessage } from '../../src/model/text/error-text.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError } from './exit-codes.ts';
@@ -92,7 +93,7 @@ export async function connectAt(
   if (credential === undefined) throw noCredential(at, seen);
   if (seen.authority === 'exchanged') throw rotatedCaError(credential, at);
   const { endsAt } = credentialExpiry(credential);
-  if (endsAt < Date.now()) throw expiredCredentialError(credential, at);
+  if (endsAt < Date.now()) await requireAccepted(credential, at, connectOptions);
   const client = await connectManagement(at, { ...connectOptions, credentials: { ...credential, ...asUser } }).catch(
     (error: unknown) => {
       // Do not try other nodes, because they would reject the credential too. The error message explains what to do.
@@ -151,6 +152,18 @@ function noCredential(at: Endpoint, { hasOwnCa, hasSecret }: SecuredCluster, cau
       ? `set FUNKNODE_SECRET or FUNKNODE_SECRET_FILE, or ${login}`
       : `${login}; ${RECOVERY_ADVICE}`;
   return new NoCredentialError(`${what}: ${advice}`, { cause });
+}
+
+/** The node decides whether a certificate has expired, because this machine's clock may be ahead. */
+async function requireAccepted(credential: StoredCredential, at: Endpoint, options: ConnectOptions): Promise<void> {
+  try {
+    using client = await connectManagement(at, { ...options, credentials: credential });
+    await client.status();
+  } catch (cause) {
+    if (!(cause instanceof CallRefusedError)) throw cause;
+    if (reportsClock(cause.message)) throw new NoCredentialError(cause.message, { cause });
+    if (cause.status === 'UNAUTHENTICATED') throw expiredCredentialError(credential, at);
+  }
 }
 
 function expiredCredentialError({ path, user }: StoredCredential, at: Endpoint): NoCredentialError {

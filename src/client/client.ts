@@ -104,7 +104,9 @@ export async function connectManagement(
 /** The argument checks for each method of `ManagementClient`. */
 const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
   rejecting: {
-    status: { options: optional(optionFields({ ...CALL_FIELDS, probe: optional(booleanValue) })) },
+    status: {
+      options: optional(optionFields({ ...CALL_FIELDS, probe: optional(booleanValue), node: optional(text) })),
+    },
     members: {
       filter: optional(optionFields({ name: optional(text), status: optional(text), tags: optional(recordOf(text)) })),
       options: CALL_OPTIONS,
@@ -238,9 +240,15 @@ export class ManagementClient implements Disposable {
     options?: ManagementCallOptions & {
       /** Whether the node first tests its peers' TCP ports, which takes 3 s if one is unreachable. Default: false. */
       readonly probe?: boolean;
+      /**
+       * The ID of another node, which the connected one queries. A node before 0.12.0 returns its own status instead.
+       * Default: the connected node.
+       */
+      readonly node?: string;
     },
   ): Promise<{ readonly status: NodeStatus; readonly yourAddress: string }> {
-    const { status, yourAddress } = await this.#call(this.#node.GetStatus, { probe: options?.probe === true }, options);
+    const request = { probe: options?.probe === true, nodeId: options?.node ?? '' };
+    const { status, yourAddress } = await this.#call(this.#node.GetStatus, request, options);
     if (status === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
     return { status: toNodeStatus(status), yourAddress };
   }

@@ -2,6 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { SystemClock } from '../io/system-clock.ts';
 import { signerOf } from '../io/tls/ca-rotation.ts';
+import { parseCertificateIdentity } from '../io/tls/identity-directory.ts';
 import { clockProblem, fetchPresentedNode } from '../io/tls/presented-ca.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { CallRefusedError } from './client-errors.ts';
@@ -9,7 +10,8 @@ import type { ClusterCredentials } from './client-options.ts';
 import { clientCertificateProblem } from './tls-failure.ts';
 import { NO_CREDENTIAL } from '../model/security/access.ts';
 import { shellWord } from '../model/text/printed-text.ts';
-import { isSecretDomain } from '../model/security/identity.ts';
+import { reportsClock } from '../io/tls/clock-text.ts';
+import { isSecretDomain, mayBeOneCluster } from '../model/security/identity.ts';
 import { isFromSecret } from './secret-credentials.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;
@@ -39,7 +41,9 @@ export async function credentialProblem(
         (isSecretDomain(presented.domain) ? 'set FUNKNODE_SECRET, or ' : '') +
         'pass readCredential(FILE), where FILE is the file written by "funkctl login"',
     );
-  if (presented === undefined || presented.domain !== domain) return undefined;
+  if (presented?.domain === undefined || domain === undefined) return undefined;
+  if (isFromSecret(credentials) ? !mayBeOneCluster(presented.domain, domain) : presented.domain !== domain)
+    return undefined;
   if (![...authorities, ...(certificate === undefined ? [] : [certificate])].every(isCertificate))
     return refused(`the credential${where} contains a certificate that cannot be read: ${again}`);
   const isKnown = presented.chain.some((one) => authorities.includes(one) || signerOf(one, authorities) !== undefined);
@@ -51,8 +55,18 @@ export async function credentialProblem(
   const now = new SystemClock().wall();
   const clockError = clockProblem(new X509Certificate(presented.chain[0] ?? ''), formatEndpoint(at), now);
   if (clockError !== undefined) return refused(clockError);
+  if (isFromSecret(credentials) && message.includes(NO_CREDENTIAL) && !reportsClock(message))
+    return refused(
+      `${formatEndpoint(at)} does not accept this client's first secret: ` +
+        'all nodes and clients must finish a step of the change before any of them starts the next',
+    );
   if (certificate === undefined) return undefined;
   const { validFrom, validTo } = new X509Certificate(certificate);
+  // A node cannot log in. If its certificate is valid by its own clock, the response already names the other clock.
+  if (parseCertificateIdentity(certificate)?.kind === 'node')
+    return Date.parse(validTo) < now
+      ? refused('the certificate has expired: restart the node, with a new --token if it asks for one')
+      : undefined;
   if (now < Date.parse(validFrom))
     return refused(
       `the certificate${where} is not valid before ${validFrom}, because a clock was ahead when ` +

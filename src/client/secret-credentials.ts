@@ -8,15 +8,28 @@ import {
   type Secrets,
 } from '../io/cluster-secret.ts';
 import { SystemClock } from '../io/system-clock.ts';
-import { CERTIFICATE_LIFETIME_MS, issueCertificate, newKeyPair } from '../io/tls/certificate-authority.ts';
+import {
+  type CertificateRequest,
+  issueCertificate,
+  newKeyPair,
+  SECRET_CA_VALIDITY,
+} from '../io/tls/certificate-authority.ts';
 import { parseCertificateIdentity } from '../io/tls/identity-directory.ts';
 import { deriveTrust } from '../io/tls/secret-trust.ts';
 import type { TlsMaterial } from '../io/tls/tls-identity.ts';
 import { isSecretHolder } from '../model/security/identity.ts';
 import type { ClusterCredentials } from './client-options.ts';
 
-/** A client's key exists only in the memory of a process that also has the secret, so it needs no renewal. */
-const IN_MEMORY_LIFETIME_MS: number = 100 * 365 * 86_400_000;
+type Validity = Pick<CertificateRequest, 'now' | 'lifetimeMs'>;
+
+/**
+ * A client's key exists only in the memory of a process that also has the secret, so it needs no renewal. Its
+ * certificate does not depend on the clock, which may be wrong when the process starts.
+ */
+const IN_MEMORY: Validity = {
+  now: SECRET_CA_VALIDITY.startsAt,
+  lifetimeMs: SECRET_CA_VALIDITY.endsAt - SECRET_CA_VALIDITY.startsAt,
+};
 
 /** The credentials for the environment's last secrets. Deriving them takes milliseconds, and reconnecting is common. */
 const cached: Map<string, ClusterCredentials> = new Map();
@@ -30,7 +43,7 @@ export function secretCredentials(secret: string): ClusterCredentials {
   checkCall({ secret: text }, secret);
   const secrets = parseSecrets(secret);
   if (typeof secrets === 'string') throw new InvalidArgumentError(`the value is not ${SECRET_FORM} (${secrets})`);
-  return rootCredentials(secrets, IN_MEMORY_LIFETIME_MS);
+  return rootCredentials(secrets, IN_MEMORY);
 }
 
 /**
@@ -40,7 +53,7 @@ export function secretCredentials(secret: string): ClusterCredentials {
 export function defaultCredentials(): ClusterCredentials | undefined {
   const secrets = readEnvironment();
   if (secrets === undefined) return undefined;
-  const credentials = cached.get(secrets.join()) ?? rootCredentials(secrets, IN_MEMORY_LIFETIME_MS);
+  const credentials = cached.get(secrets.join()) ?? rootCredentials(secrets, IN_MEMORY);
   cached.clear();
   cached.set(secrets.join(), credentials);
   return credentials;
@@ -49,7 +62,7 @@ export function defaultCredentials(): ClusterCredentials | undefined {
 /** Like {@link defaultCredentials}, but the certificate has the usual lifetime, so it can be written to a file. */
 export function exportableCredentials(): TlsMaterial | undefined {
   const secrets = readEnvironment();
-  return secrets && rootCredentials(secrets, CERTIFICATE_LIFETIME_MS);
+  return secrets && rootCredentials(secrets, { now: new SystemClock().wall() });
 }
 
 /** Returns `options` with the default credentials, unless it has its own. */
@@ -70,10 +83,10 @@ function readEnvironment(): Secrets | undefined {
   return secrets;
 }
 
-function rootCredentials(secrets: Secrets, lifetimeMs: number): TlsMaterial {
+function rootCredentials(secrets: Secrets, validity: Validity): TlsMaterial {
   const { authority, authorities, domain } = deriveTrust(secrets);
   const { privateKey: key, publicKey } = newKeyPair();
   const identity = { kind: 'user', domain, user: 'root' } as const;
-  const certificate = issueCertificate(authority, { identity, publicKey, now: new SystemClock().wall(), lifetimeMs });
+  const certificate = issueCertificate(authority, { identity, publicKey, ...validity });
   return { certificate, key, authorities, domain };
 }

@@ -76,7 +76,8 @@ function validityProblem(chain: readonly X509Certificate[]): string | undefined 
   const now = new SystemClock().wall();
   for (const one of chain) {
     const which = one === chain[0] ? '' : `depends on the CA ${subjectOf(one)}, which `;
-    if (now > Date.parse(one.validTo)) return `${which}expired on ${one.validTo}: renew it`;
+    if (now > Date.parse(one.validTo))
+      return `${which}expired on ${one.validTo}: renew it, unless this machine's clock is ahead`;
     if (now < Date.parse(one.validFrom)) return `${which}is not valid before ${one.validFrom}: check the clocks`;
   }
   return undefined;

@@ -1790,6 +1790,11 @@ export const DEFINITIONS: object = {
         "probe": {
          "type": "bool",
          "id": 1
+        },
+        "nodeId": {
+         "type": "string",
+         "id": 2,
+         "protoName": "node_id"
         }
        }
       },

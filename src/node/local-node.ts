@@ -342,7 +342,7 @@ export class LocalNode implements NodeRunner {
         confirm: (peers) => this.#discovery?.confirm(peers),
       },
       readLocations: () => readLocations(this.dataDir),
-      isSecured: () => this.identity?.plain === 'refused',
+      certificate: () => (this.identity?.plain === 'refused' ? this.identity.material.certificate : undefined),
       wall: () => clock.wall(),
       logger: this.#logger('health'),
       reportFailure: this.#failures.reporter('other'),

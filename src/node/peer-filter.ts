@@ -10,10 +10,18 @@ import type { Logger } from '../model/ports/logger.ts';
 import { type NameService, resolveJoin } from '../servers/discovery/resolve-join.ts';
 import { type IpNetwork, isHostIn, parseNetwork } from '../wire/memberlist/network.ts';
 
-/** Loopback, link-local, private (RFC 1918 and 4193) and shared (RFC 6598) addresses. Tailscale uses the last. */
+/**
+ * The ranges in IANA's special-purpose registries that the internet does not route, and in which operators number
+ * hosts: loopback, link-local, private (RFC 1918 and 4193), shared (RFC 6598, which Tailscale uses), benchmarking
+ * (RFC 2544 and 5180) and reserved (RFC 1112), which container networks use when private addresses run out.
+ *
+ * The other ranges that are not globally reachable stay out. A source in 64:ff9b:1::/48, 2002::/16, 2001::/32 or
+ * 192.0.0.0/24 can be an internet host behind a translator or a tunnel, and no host belongs in a documentation range.
+ */
 const PRIVATE_NETWORKS: readonly IpNetwork[] = [
   ...['127.0.0.0/8', '169.254.0.0/16', '10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10'],
-  ...['::1/128', 'fe80::/10', 'fc00::/7'],
+  ...['198.18.0.0/15', '240.0.0.0/4'],
+  ...['::1/128', 'fe80::/10', 'fc00::/7', '2001:2::/48'],
 ].flatMap((text) => parseNetwork(text) ?? []);
 
 /** How long an accepted address is not checked again. */

@@ -18,7 +18,11 @@ const LIMITS: Thresholds = {
 /** Checks a cluster of three healthy nodes with ten shards each, after applying the given changes. */
 function check(
   changes: Readonly<Record<string, Partial<NodeStatus> & Partial<NodeReading>>>,
-  others: { readonly silent?: string; readonly members?: Readonly<Record<string, Partial<ClusterMember>>> } = {},
+  others: {
+    readonly silent?: string;
+    readonly remote?: readonly string[];
+    readonly members?: Readonly<Record<string, Partial<ClusterMember>>>;
+  } = {},
   limits: Thresholds = LIMITS,
 ): CheckReport {
   const names = ['n1', 'n2', 'n3'];
@@ -51,6 +55,7 @@ function check(
   const reading: ClusterReading = {
     members,
     nodes,
+    remote: new Set(others.remote),
     owners: names.map((nodeId) => ({ nodeId, boot: 7, shardCount: 10 })),
   };
   return runChecks(reading, limits);
@@ -118,6 +123,49 @@ describe('the cluster check', () => {
 
   it('does not report an outage because funkctl alone cannot reach a node, even the leader', () => {
     for (const silent of ['n1', 'n3']) assert.deepEqual(grades({}, { silent }), { all: 'warning', nodes: 'warning' });
+  });
+
+  it('says which nodes this machine cannot reach, apart from the verdict', () => {
+    const nodesLine = (others: Parameters<typeof check>[1]): string => {
+      const { findings } = check({}, others);
+      return `${worstGrade(findings)}: ${findings.find(({ name }) => name === 'nodes')?.text}`;
+    };
+    assert.match(nodesLine({ remote: ['n2', 'n3'] }), /^ok: 3 nodes respond \(this machine cannot reach n2, n3, so/);
+    assert.match(nodesLine({ remote: ['n1'], silent: 'n1' }), /^ok: 2 nodes respond .* knows n1 only from gossip\)$/);
+    assert.match(nodesLine({ remote: ['n2'], silent: 'n3' }), /^warning: n3 did not respond.* cannot reach n2, so/);
+  });
+
+  it("says whether the next step of the secret's change is safe", () => {
+    const ids: Readonly<Record<string, string>> = { O: '0000aa', N: '1111bb', X: '2222cc' };
+    const secretLine = (...values: string[]): string => {
+      const members = values.map((value, at) => {
+        const tags = value === '' ? {} : { 'fn.secret': value.replace(/[ONX]/g, (letter) => ids[letter] ?? '') };
+        return [`n${at + 1}`, { tags }] as const;
+      });
+      const line = check({}, { members: Object.fromEntries(members) }).findings.find(({ name }) => name === 'secret');
+      return `${line?.grade}: ${line?.text}`;
+    };
+    assert.equal(secretLine('', '', ''), 'undefined: undefined');
+    assert.equal(secretLine('O', 'O', 'O'), 'ok: all nodes have the same secret');
+    assert.match(secretLine('O', 'O', ''), /^ok: /);
+    assert.match(secretLine('O,N+', 'O', 'O'), /^warning: n2, n3 have not done step 1 .* Do not start the next step/);
+    assert.match(secretLine('O,N+', 'O,N', 'O,N'), /^ok: all nodes have done step 1 .* the next step is safe/);
+    assert.match(secretLine('N+,O', 'O,N+', 'N+,O'), /^warning: n2 has not done step 2 /);
+    assert.match(secretLine('N', 'N', 'N+,O'), /^warning: n3 has not done step 3 /);
+    assert.match(secretLine('O,N+', 'O,N+', ''), /^unknown: .* check FUNKNODE_SECRET on n3 /);
+    assert.match(secretLine('O,N', 'O,N', 'O'), /^warning: .* A,B on n1, n2 and A on n3\./);
+    assert.match(secretLine('O,N+', 'O,N+', 'O,X+'), /^warning: .* A,B on n1, n2 and A,C on n3\./);
+  });
+
+  it('names a secret or a clock that has cut off a node, and not its ports', () => {
+    const causes = (n1: string, n3: Partial<ClusterMember>): string =>
+      check({}, { silent: 'n3', members: { n1: { tags: { 'fn.health': n1, 'fn.secret': '0000aa' } }, n3 } })
+        .causes.map(({ text }) => text)
+        .join('|');
+    const secrets = /^n[13] cannot communicate with n[13], because their secrets differ\.[^|]*$/;
+    assert.match(causes('stalled=n3 ping=n3:7946 otherSecret=n3', {}), secrets);
+    const clock = { tags: { 'fn.health': 'untimely=n3 clock=-43200' } };
+    assert.match(causes('stalled=n3', clock), /^The clock on n3 is 30d 0h behind .* certificates are rejected[^|]*$/);
   });
 
   it('finds a voter that is cut off before the leader reports it', () => {

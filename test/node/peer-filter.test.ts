@@ -28,6 +28,15 @@ describe('PeerFilter', () => {
       assert(!filter.accepts(host), host);
   });
 
+  it('accepts the benchmarking and reserved ranges, but no address that may stand for an internet host', () => {
+    const { filter } = createFilter();
+    for (const host of ['198.18.0.1', '198.19.255.254', '240.0.0.1', '::ffff:254.1.2.3', '2001:2::1'])
+      assert(filter.accepts(host), host);
+    const translated = ['64:ff9b::a00:1', '64:ff9b:1::a00:1', '2002:a00:1::1', '2001::1', '192.0.0.8'];
+    for (const host of [...translated, '198.17.255.255', '198.20.0.1', '239.255.255.255', '2001:2:1::1'])
+      assert(!filter.accepts(host), host);
+  });
+
   it('accepts members, --cidrs-allowed, and the hosts of --join and its URLs', async () => {
     const { networksAllowed } = resolveNodeConfig({
       interface: '127.0.0.1',

@@ -172,8 +172,9 @@ class TopScreen {
     const { signal } = this.#aborter;
     const given = this.#options;
     for (let tries = 0; !signal.aborted; tries++) {
-      const others = this.#state.others;
-      const endpoint = tries === 0 ? undefined : others[(tries - 1) % others.length];
+      // The first endpoint keeps its turn, because through a tunnel it is the only one that can respond.
+      const endpoints = [undefined, ...this.#state.others];
+      const endpoint = endpoints[tries % endpoints.length];
       try {
         await this.#watch(endpoint === undefined ? given : { ...given, endpoint, timeoutMs: 2_000 }, () => {
           tries = 0;

@@ -8,7 +8,7 @@ import { SecureAccept } from '../../io/tls/secure-accept.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import type { Peer } from '../../model/security/access.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
-import { bindAny } from '../../io/transport/bind.ts';
+import { bindAny, checkMayListen } from '../../io/transport/bind.ts';
 import { TrustedHosts, untrustedText } from '../../io/transport/trusted-hosts.ts';
 import { type Endpoint, formatEndpoint, isLoopback, isWildcard, type ServiceEndpoint } from '../../model/endpoint.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
@@ -37,6 +37,7 @@ export class TcpNetwork implements EntityNetwork {
   #warning: NodeJS.Timeout | undefined;
 
   constructor(node: FunkNode, port: number | undefined) {
+    checkMayListen('entities', { host: node.config.endpoints.raft.bind.host, port: port ?? DEFAULT_PORT });
     this.#node = node;
     this.#port = port;
   }

@@ -183,6 +183,12 @@ export function readMembership(
 }
 
 export function makeDirectory(directory: string): void {
+  // Otherwise, a node with an existing directory could start, and then stop at its first write.
+  if (process.permission !== undefined)
+    throw new DirectoryUnusableError(
+      directory,
+      "the Node.js permission model disables fsync, and no flag allows it: pass --permission on the command line instead of in NODE_OPTIONS, and omit thread: 'caller', or keep the node's data in memory",
+    );
   try {
     makeDirectoryDurablySync(directory);
   } catch (cause) {

@@ -44,7 +44,10 @@ export const BACKDATE_MS: number = DAY_MS;
  */
 const CA_BACKDATE_MS = 60 * DAY_MS;
 /** A CA that is derived from a secret has no creation time. */
-const SECRET_CA_VALIDITY = { startsAt: Date.UTC(2025, 0), endsAt: Date.UTC(2125, 0) };
+export const SECRET_CA_VALIDITY: Pick<Content, 'startsAt' | 'endsAt'> = {
+  startsAt: Date.UTC(2025, 0),
+  endsAt: Date.UTC(2125, 0),
+};
 const HOSTS_MAX = 64;
 const DNS_NAME = /^(?=.{1,253}$)[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,62})(?:\.[A-Za-z0-9_-]{1,63})*$/;
 /** The hosts that clients on the same machine connect to. */

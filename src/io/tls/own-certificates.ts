@@ -190,7 +190,9 @@ function withKey(
   if (!matchesPrivateKey(own, key, keyFile))
     throw new OwnCertificateError(`the key in ${keyFile} does not match the certificate in ${certFile}`);
   if (now > Date.parse(own.validTo))
-    throw new OwnCertificateError(`the certificate in ${certFile} expired on ${own.validTo}: renew it`);
+    throw new OwnCertificateError(
+      `the certificate in ${certFile} expired on ${own.validTo}: renew it, unless this machine's clock is ahead`,
+    );
   try {
     // OpenSSL rejects weak keys and digests only at this point.
     createSecureContext({ cert: certificate, key });

@@ -6,6 +6,7 @@ import type { X509Certificate } from 'node:crypto';
 import { connect, type TLSSocket } from 'node:tls';
 import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { accordingToClock } from './clock-text.ts';
 import { mayBeOneCluster } from '../../model/security/identity.ts';
 import { identityIn } from './secure-names.ts';
 import { fingerprintOf } from './token-text.ts';
@@ -115,10 +116,7 @@ export function clockProblem(own: X509Certificate, where: string, now: number): 
   const to = Date.parse(own.validTo);
   if (now >= from && now <= to) return undefined;
   const why = now < from ? 'not valid yet' : 'no longer valid';
-  return (
-    `the certificate of ${where} is ${why} according to this machine's clock, which shows ` +
-    `${new Date(now).toISOString()}: correct the clock on one of the two machines`
-  );
+  return `the certificate of ${where} is ${why} ${accordingToClock('this machine', now)}: correct the clock on one of the two machines`;
 }
 
 export interface PresentedNode {

@@ -3,6 +3,7 @@
  * certificate has not expired.
  */
 import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
 import type { Peer } from '../../model/security/access.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { type Identity, mayBeOneCluster, type NodeProof, parseIdentityUri } from '../../model/security/identity.ts';
@@ -18,6 +19,11 @@ import type { PresentedCertificate, TlsIdentity } from './tls-identity.ts';
 const ALT_NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/y;
 /** The domain for identities that are issued by the user's own CA. */
 export const NO_DOMAIN = '';
+/** The errors of OpenSSL's verification that depend on the clock. */
+const UNTIMELY: ReadonlyMap<string, Peer['untimely']> = new Map([
+  ['CERT_NOT_YET_VALID', 'is not valid yet'],
+  ['CERT_HAS_EXPIRED', 'has expired'],
+]);
 const NO_LONGER_A_NODE = 'the certificate no longer belongs to a node of this cluster';
 
 /**
@@ -41,7 +47,14 @@ export function peerOf(socket: Socket, identity: TlsIdentity | undefined): Peer 
   const { remoteAddress = '?', remotePort = 0 } = socket;
   const address = formatEndpoint({ host: remoteAddress.replace(/^::ffff:(?=\d+\.)/i, ''), port: remotePort });
   const certificate = identity && verifiedCertificateOf(socket);
-  return { address, ...(identity && certificate ? identifyPeer(certificate, identity) : { identity: undefined }) };
+  if (identity && certificate) return { address, ...identifyPeer(certificate, identity) };
+  return { address, identity: undefined, ...untimelinessOf(socket) };
+}
+
+/** Returns whether TLS has rejected the peer's certificate because of its dates. */
+export function untimelinessOf(socket: Socket | undefined): Pick<Peer, 'untimely'> {
+  const untimely = UNTIMELY.get(String((socket as TLSSocket | undefined)?.authorizationError));
+  return untimely === undefined ? {} : { untimely };
 }
 
 /**

@@ -10,14 +10,28 @@ import { isPortUnavailable } from '../platform/ports.ts';
 
 /** The maximum number of attempts to find a port that is free for both UDP and TCP. */
 const PAIR_ATTEMPTS_MAX = 20;
+const NO_NETWORK = 'the Node.js permission model forbids network access: pass --allow-net';
 
 export interface WantedEndpoint {
   readonly bind: Endpoint;
   readonly isPortSet: boolean;
 }
 
+/**
+ * Throws {@link EndpointUnusableError} if the permission model forbids listening. Node.js throws its own refusal from a
+ * callback of `listen`, where nothing can catch it.
+ */
+export function checkMayListen(name: string, at: Endpoint): void {
+  if (process.permission?.has('net') !== false) return;
+  // An audit reports the same permissions, but does not enforce them.
+  const flags = [...process.execArgv, ...(process.env['NODE_OPTIONS']?.split(' ') ?? [])];
+  if (flags.includes('--permission') || !flags.includes('--permission-audit'))
+    throw new EndpointUnusableError(name, at, new Error(NO_NETWORK));
+}
+
 /** Calls `open` to bind the requested port. If that is a default port and it is in use, binds any free port instead. */
 export async function bindAny<T>(name: string, wanted: WantedEndpoint, open: (at: Endpoint) => Promise<T>): Promise<T> {
+  checkMayListen(name, wanted.bind);
   try {
     return await open(wanted.bind);
   } catch (error) {

@@ -69,9 +69,18 @@ export const TAG_PLAIN = 'fn.plain';
 export const TAG_CERTIFICATE = 'fn.cn';
 /** Distinguishes a node's certificate from others with the same name. See `AnnouncedCertificate`. */
 export const TAG_CERTIFICATE_ID = 'fn.cert';
+/** Identifies the secrets that a node has (model/security/secret-change.ts). It is absent on a node without one. */
+export const TAG_SECRET = 'fn.secret';
 
 /** The tags that decide which certificates other nodes trust. Only the node itself can set or remove them. */
-export const TRUST_TAGS: readonly string[] = [TAG_PLAIN, TAG_CERTIFICATE, TAG_CERTIFICATE_ID, TAG_CA, TAG_REMOVED];
+export const TRUST_TAGS: readonly string[] = [
+  TAG_PLAIN,
+  TAG_CERTIFICATE,
+  TAG_CERTIFICATE_ID,
+  TAG_SECRET,
+  TAG_CA,
+  TAG_REMOVED,
+];
 
 /** Set to `low` or `full` while a voter is low on disk space for its log. It is absent otherwise. */
 export const TAG_STORAGE = 'fn.storage';

@@ -103,6 +103,10 @@ const NODE_LISTS = [
   'slowWrites',
   'routingErrors',
   'storeErrors',
+  // This node, if its clock is so wrong that it and its peers reject each other's certificates.
+  'untimely',
+  // The running peers that do not accept this node's secret, or whose secret this node does not accept.
+  'otherSecret',
 ] as const;
 export type NodeList = (typeof NODE_LISTS)[number];
 

@@ -18,9 +18,11 @@ import {
   TAG_HOST,
   TAG_MIN_VOTERS,
   TAG_ROLE,
+  TAG_SECRET,
   TAG_STORAGE,
   TAG_ZONE,
 } from '../gossip/tags.ts';
+import { type HeldSecrets, parseSecretTag } from '../security/secret-change.ts';
 import { printable } from '../text/printed-text.ts';
 
 export interface MemberFacts {
@@ -42,6 +44,7 @@ export interface MemberFacts {
   readonly hostName?: string;
   readonly raftAddress?: string;
   readonly zone?: string;
+  readonly secrets?: HeldSecrets;
   /** Whether an operator has removed the member, and it is still running. */
   readonly isRemoved?: boolean;
   /** The value of the `fn.storage` tag: `low`, `full` or empty. */
@@ -115,6 +118,7 @@ export function factsFromTags(
   const gossipAddress = tag(TAG_EP_SERF);
   const hostName = parseHostName(tag(TAG_HOST));
   const zone = tag(TAG_ZONE);
+  const secrets = parseSecretTag(tag(TAG_SECRET));
   const votersMin = Number(tag(TAG_MIN_VOTERS));
   return {
     ...(isOurs && tag(TAG_ROLE) === 'voter' && { mayVote: true }),
@@ -123,6 +127,7 @@ export function factsFromTags(
     ...(gossipAddress !== undefined && { gossipAddress }),
     ...(hostName !== undefined && { hostName }),
     ...(zone !== undefined && { zone }),
+    ...(secrets !== undefined && { secrets }),
     diskSpace: tag(TAG_STORAGE) ?? '',
     unfitReason: tag(TAG_HEALTH_PROBLEM) ?? '',
     ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),
@@ -251,6 +256,11 @@ export function blockedPorts(members: readonly MemberFacts[], ofEntities: boolea
   return members
     .flatMap(({ name: from, report }) => report?.unreachable.map((port) => ({ ...port, from })) ?? [])
     .filter(({ node, service }) => running.has(node) && (service === 'entities') === ofEntities);
+}
+
+/** Returns the pairs of nodes that cannot communicate because of their secrets. Both nodes may report a pair. */
+export function secretMismatches(members: readonly MemberFacts[]): (readonly [reporter: string, peer: string])[] {
+  return members.flatMap(({ name, report }) => report?.otherSecret.map((peer) => [name, peer] as const) ?? []);
 }
 
 export function countUnserved(members: readonly MemberFacts[], owned: Iterable<readonly [string, number]>): number {

@@ -16,7 +16,7 @@ export const PLAIN_CHECKS = {
   progress: 'no node is waiting',
 } as const;
 type MeasuredCheck =
-  'voters' | 'shards' | 'nodes' | 'disk' | 'clocks' | 'loop' | 'certificates' | 'versions' | 'applications';
+  'voters' | 'shards' | 'nodes' | 'disk' | 'clocks' | 'loop' | 'certificates' | 'secret' | 'versions' | 'applications';
 
 /** Stands for the affected node, task set, queue or schedule in a summary or a command. */
 export const SUBJECT = '{subject}';
@@ -55,6 +55,9 @@ export type ProblemName =
   | 'DiskSlow'
   | 'Late'
   | 'ClockSkew'
+  | 'ClockBlocksTls'
+  | 'SecretsDiffer'
+  | 'SecretChangeUnfinished'
   | 'MixedVersions'
   | 'StoreFull'
   | 'HistoryFull'
@@ -113,6 +116,8 @@ const RETIRE_ADVICE = 'If the schedule is no longer in use';
 
 const STOPPED: readonly ProblemName[] = ['NoLeader', 'NoQuorum', 'ClusterStopped'];
 const NO_WRITES: readonly ProblemName[] = [...STOPPED, 'StoreFull', 'HistoryFull', 'StoreAlarm'];
+/** The problems that cut off a node that is running, although the network works. */
+const LOCKED_OUT: readonly ProblemName[] = ['ClockBlocksTls', 'SecretsDiffer'];
 const DOWN: readonly ProblemName[] = ['NodeDown', 'MemberDown', 'NodeFlapping'];
 
 export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
@@ -147,7 +152,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     command: `funkctl node rm ${SUBJECT}`,
     alertPer: 'node',
     causes: STOPPED,
-    localCauses: ['NodeFlapping'],
+    localCauses: ['NodeFlapping', 'SecretsDiffer'],
   },
   MemberDown: {
     severity: 'warning',
@@ -158,7 +163,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     alert: 'NodeDown',
     alertPer: 'node',
     causes: STOPPED,
-    localCauses: ['NodeDown', 'NodeFlapping'],
+    localCauses: ['NodeDown', 'NodeFlapping', 'SecretsDiffer'],
   },
   NodeSilent: {
     severity: 'warning',
@@ -167,7 +172,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     advice: 'Check that the node is running, and that this machine can reach its management port.',
     alert: false,
     causes: STOPPED,
-    localCauses: ['NodeFlapping', 'VoterNotReplicating', 'PortUnreachable'],
+    localCauses: [...LOCKED_OUT, 'NodeFlapping', 'VoterNotReplicating', 'PortUnreachable'],
   },
   NodeFlapping: {
     severity: 'warning',
@@ -175,6 +180,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     summary: `${SUBJECT} has failed repeatedly`,
     advice: "Look for crashes in the node's log, and check its memory limit and its network.",
     alertPer: 'node',
+    localCauses: ['SecretsDiffer'],
   },
   VoterNotReplicating: {
     severity: 'warning',
@@ -184,7 +190,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
       "Unless it is still catching up, check the voter's process, its disk and its Raft connection to the leader.",
     alertPer: 'node',
     causes: STOPPED,
-    localCauses: ['PortUnreachable', 'DiskFull', 'DiskStalled', 'DiskSlow'],
+    localCauses: [...LOCKED_OUT, 'PortUnreachable', 'DiskFull', 'DiskStalled', 'DiskSlow'],
   },
   Waiting: {
     severity: 'warning',
@@ -195,6 +201,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     alertPer: 'node',
     causes: [...STOPPED, 'SeveralClusters', 'ApplicationsDown'],
     localCauses: [
+      ...LOCKED_OUT,
       ...DOWN,
       'PortUnreachable',
       'VoterNotReplicating',
@@ -305,7 +312,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     summary: `Traffic to or from ${SUBJECT} is blocked`,
     advice: NETWORK_ADVICE,
     // Among the nodes that Prometheus scrapes, one may still report the ports of a member that another knows to be down.
-    localCauses: ['NodeDown', 'MemberDown'],
+    localCauses: ['NodeDown', 'MemberDown', 'SecretsDiffer'],
   },
   DiscoveredUnreachable: {
     severity: 'warning',
@@ -379,6 +386,28 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     summary: `The clock on ${SUBJECT} differs from the other nodes' clocks`,
     advice: 'Synchronize the clocks with NTP. Schedules, delayed jobs, entity calls and certificates depend on them.',
     alertPer: 'node',
+    localCauses: ['ClockBlocksTls'],
+  },
+  ClockBlocksTls: {
+    severity: 'warning',
+    check: 'clocks',
+    summary: `The clock on ${SUBJECT} is so wrong that certificates are rejected`,
+    advice: 'Synchronize the clocks with NTP. The node then recovers automatically.',
+    alertPer: 'node',
+  },
+  SecretsDiffer: {
+    severity: 'warning',
+    check: 'secret',
+    summary: `Different secrets keep ${SUBJECT} from communicating`,
+    advice: "Restart each node that has missed a step, or has a wrong secret, with the others' FUNKNODE_SECRET.",
+  },
+  SecretChangeUnfinished: {
+    severity: 'warning',
+    check: 'secret',
+    summary: "Some nodes have not done the current step of the secret's change",
+    advice: 'Do not start the next step until all nodes have restarted with the same FUNKNODE_SECRET.',
+    alert: false,
+    causes: ['SecretsDiffer'],
   },
   MixedVersions: {
     severity: 'warning',

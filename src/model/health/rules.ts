@@ -1,4 +1,5 @@
 /** The rules that judge a cluster's health, for `funkctl`, the console, the log and the alerts. They write no English. */
+import { groupBySecrets } from '../security/secret-change.ts';
 import { selectorText } from '../shards/node-selector.ts';
 import { shellOperand, shellWord } from '../text/printed-text.ts';
 import { type JobName, recipePrefix } from '../workloads/recipe-keys.ts';
@@ -32,6 +33,7 @@ import {
   lacksApplication,
   lacksLease,
   type MemberFacts,
+  secretMismatches,
 } from './member-facts.ts';
 import { type ProblemName, PROBLEMS } from './problems.ts';
 
@@ -105,16 +107,31 @@ export function findConditions(facts: ClusterFacts): Condition[] {
     ...(isInformed ? shardConditions(facts, thresholds.unserved) : []),
     ...(isInformed || spareVoters(facts) >= 0 ? gradeVoters(downVoterConditions(facts), facts) : []),
     ...memberConditions(facts),
-    // A survey has measured the clocks, and `--clock` decides instead of the nodes.
-    ...observedConditions(members).filter(({ problem }) => problem !== 'ClockSkew' || survey === undefined),
+    ...observedConditions(members).flatMap((one) => (survey ? inSurvey(one, thresholds) : one)),
     ...loopConditions(members, statuses, thresholds.loopDelay),
     ...gradeVoters(redundancy, facts),
     ...statuses.flatMap((status) => certificateConditions(status, thresholds.certificate)),
     ...clockConditions(facts, thresholds.clock),
     ...(new Set(statuses.map(({ version }) => version)).size > 1 ? [found('MixedVersions')] : []),
+    ...(survey ? secretChangeConditions(members) : []),
     ...notice('removed', removed),
     ...stateNotices(facts),
   ].sort((a, b) => WORST_FIRST.indexOf(a.severity) - WORST_FIRST.indexOf(b.severity));
+}
+
+/** A survey has measured the clocks, and `--clock` decides instead of the nodes. */
+function inSurvey(condition: Condition, { clock }: Thresholds): Condition[] {
+  const { problem, aheadMs = 0 } = condition;
+  if (problem === 'ClockSkew') return [];
+  const isCritical = problem === 'ClockBlocksTls' && above(Math.abs(aheadMs), clock) === 'fault';
+  return [isCritical ? { ...condition, severity: 'fault' } : condition];
+}
+
+/** If it is unknown which secret is the newer one, so is which nodes are behind. */
+function secretChangeConditions(members: Members): Condition[] {
+  const groups = groupBySecrets(members.filter(isRunning));
+  const behind = groups.slice(0, -1).flatMap(({ nodes, step }) => (step === undefined ? [] : nodes));
+  return groups.length > 1 ? [found('SecretChangeUnfinished', { nodes: behind })] : [];
 }
 
 function found(problem: ProblemName, fields: Partial<Condition> = {}): Condition {
@@ -334,9 +351,11 @@ export function observedConditions(members: Members): Condition[] {
   );
   return [
     ...stalled,
-    ...members.flatMap(({ name, report }) =>
-      report?.minutesAhead ? found('ClockSkew', { nodes: [name], aheadMs: report.minutesAhead * 60_000 }) : [],
-    ),
+    ...members.flatMap(({ name, report }) => {
+      const problem = report?.untimely.includes(name) ? 'ClockBlocksTls' : 'ClockSkew';
+      return report?.minutesAhead ? found(problem, { nodes: [name], aheadMs: report.minutesAhead * 60_000 }) : [];
+    }),
+    ...about('SecretsDiffer', distinct(secretMismatches(members).flat()).sort()),
     ...(clusters.length > 0 ? [found('ClustersShareName', { subjects: clusters })] : []),
     ...distinct(reports.flatMap(storeProblems)).map((problem) => found(problem)),
     ...NODE_PROBLEMS.flatMap(([field, problem, applies = isRunning]) => {

@@ -1,4 +1,5 @@
 /** Writes the message for a condition. This is the last step of a diagnosis, so nothing parses what it writes. */
+import { groupBySecrets } from '../security/secret-change.ts';
 import { formatDuration } from '../text/durations.ts';
 import { formatList } from '../text/lists.ts';
 import type { NodeNames } from '../text/node-names.ts';
@@ -7,7 +8,8 @@ import { rootCause } from './causes.ts';
 import { type ClusterFacts, spareVoters, votersOf } from './cluster-facts.ts';
 import { type Condition, type Finding, type Reason, subjectsOf } from './finding.ts';
 import { SERVICES } from './health-report.ts';
-import { blockedPorts, machineOf, type MemberFacts } from './member-facts.ts';
+import { clockOffsetText } from './lockout.ts';
+import { blockedPorts, isRunning, machineOf, type MemberFacts, secretMismatches } from './member-facts.ts';
 import { FIREWALL_ADVICE, type ProblemName, PROBLEMS, withSubject } from './problems.ts';
 
 export interface RenderContext {
@@ -237,8 +239,11 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
       ? `The loss of zone ${printable(member.zone)} would stop the cluster, because too many voters are in it: ${who}.`
       : `The loss of host ${machineOf(member) ?? 'unknown'} would stop the cluster, because too many voters run on it: ${who}.`;
   },
-  ClockSkew: ({ who, aheadMs = 0 }) =>
-    `The clock on ${who} is ${formatDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} the other nodes' clocks.`,
+  ClockSkew: ({ who, aheadMs = 0 }) => `The clock on ${who} is ${clockOffsetText(aheadMs)}.`,
+  ClockBlocksTls: ({ who, aheadMs = 0 }) =>
+    `The clock on ${who} is ${clockOffsetText(aheadMs)}, so certificates are rejected between them.`,
+  SecretsDiffer: secretsDifferText,
+  SecretChangeUnfinished: secretStepsText,
   MixedVersions: ({ facts }) => `The ${versionsText(facts)}.`,
   CertificateOverdue: certificateMessage,
   CertificateExpired: certificateMessage,
@@ -374,6 +379,29 @@ function certificateMessage({ who, problem, source }: Context): Message | string
   return `The certificate for ${who} ${when}. It has not been renewed.`;
 }
 
+/** Starts with the node that is cut off from the most others. */
+function secretsDifferText({ nodes, facts, names }: Context): string {
+  const pairs = secretMismatches(facts.members);
+  const peersOf = (node: string): string[] =>
+    nodes.filter((other) => other !== node && pairs.some((pair) => pair.includes(node) && pair.includes(other)));
+  const [odd = ''] = nodes.toSorted((a, b) => peersOf(b).length - peersOf(a).length);
+  const text = `${names.nameOf(odd)} cannot communicate with ${listNodes(peersOf(odd), names)}, because their secrets differ.`;
+  const [first, second] = groupBySecrets(facts.members.filter(isRunning));
+  return first?.step === undefined || second === undefined ? text : `${text} ${secretStepsText({ facts, names })}`;
+}
+
+function secretStepsText({ facts, names }: Pick<Context, 'facts' | 'names'>): string {
+  const groups = groupBySecrets(facts.members.filter(isRunning));
+  const [{ nodes = [], step = undefined } = {}] = groups;
+  if (step !== undefined)
+    return `${listNodes(nodes, names)} ${nodes.length === 1 ? 'has' : 'have'} not done step ${step + 1} of the secret's change.`;
+  const ids = [...new Set(groups.flatMap((group) => group.ids))];
+  const lettersOf = (own: readonly string[]): string =>
+    own.map((id) => String.fromCharCode(65 + ids.indexOf(id))).join();
+  const parts = groups.slice(0, NAMES_MAX).map((one) => `${lettersOf(one.ids)} on ${listNodes(one.nodes, names)}`);
+  return `The nodes' secrets differ, with a letter for each secret: ${parts.join(' and ')}.`;
+}
+
 function unmetRule(noun: string, why: string, advice: string): Writer {
   return ({ details }) => ({
     text: `The ${noun}${details.length === 1 ? '' : 's'} ${list(details.map(printable))} cannot be met${why}.`,
@@ -420,7 +448,7 @@ function list(items: readonly string[]): string {
   return formatList(items, NAMES_MAX);
 }
 
-function listNodes(nodes: readonly string[], names: NodeNames): string {
+export function listNodes(nodes: readonly string[], names: NodeNames): string {
   return list(nodes.map((node) => names.nameOf(node)));
 }
 

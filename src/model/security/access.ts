@@ -15,6 +15,8 @@ export interface Peer {
   readonly isOnOpenPort?: true;
   /** Set if the certificate belongs to a removed node, in which case it is not accepted. */
   readonly removed?: Removal;
+  /** Set if the certificate is not valid according to this node's clock, in which case it is not accepted. */
+  readonly untimely?: 'is not valid yet' | 'has expired';
   /** Set if the certificate is this node's own. */
   readonly isOwn?: true;
   /** Set if the certificate is another node's, and no leader has confirmed this node's list of removed nodes yet. */

@@ -1,20 +1,22 @@
 /** Observes the node's health periodically, publishes the report in a tag, and logs the problems that persist. */
 import { setMaxListeners } from 'node:events';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { ClockSteps } from '../../io/clock-steps.ts';
 import { probeTcp } from '../../io/transport/tcp-probe.ts';
 import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 import { formatHealthReport } from '../../model/health/health-report.ts';
-import { memberFactsOf } from '../../model/health/member-facts.ts';
+import { type MemberFacts, memberFactsOf } from '../../model/health/member-facts.ts';
 import { nodeIdOf } from '../../model/ids.ts';
 import { type NodeLocation, parseHostName } from '../../model/node/node-location.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_HEALTH, TAG_HOST } from '../../model/gossip/tags.ts';
 import { observedProblems } from '../../model/health/verdict.ts';
-import { type ClockCheckOptions, minutesAhead } from './clock-check.ts';
+import { type ClockCheckOptions, type ClockComparison, compareClocks, SAME_TIME } from './clock-check.ts';
 import type { PeerDiscovery } from './discovered-peers.ts';
 import { HealthObserver, type HealthSample, watchedPeers } from './health-observer.ts';
 import { PortChecks } from './port-checks.ts';
+import { SecretCheck } from './secret-check.ts';
 import type { JobMonitor } from './job-monitor.ts';
 import type { TaskMonitor } from './task-monitor.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
@@ -26,6 +28,8 @@ const HEALTHY_SAMPLE_MS = 3_000;
 const LOG_AFTER_MS = 5_000;
 /** The interval between comparisons of the clock with those of other nodes. */
 const CLOCK_CHECK_MS = 30_000;
+/** The interval while the node has no leader, or its clock blocks TLS. */
+const SUSPECT_CLOCK_CHECK_MS = 5_000;
 
 export interface HealthMonitorOptions extends ClockCheckOptions {
   readonly handle: Pick<NodeHandle, 'view' | 'stats' | 'now' | 'setTags' | 'subscribe'>;
@@ -43,7 +47,9 @@ export class HealthMonitor implements Disposable {
   readonly #options: HealthMonitorOptions;
   readonly #stop: AbortController = new AbortController();
   readonly #ports: PortChecks = new PortChecks((to) => probeTcp(to, this.#stop.signal));
+  readonly #secrets: SecretCheck = new SecretCheck(this.#stop.signal);
   readonly #observer: HealthObserver;
+  readonly #clockSteps: ClockSteps;
   #timer: NodeJS.Timeout | undefined;
   #intervalMs = 0;
   #published: string | undefined;
@@ -51,12 +57,13 @@ export class HealthMonitor implements Disposable {
   #logAt = Number.POSITIVE_INFINITY;
   #logged: readonly string[] = [];
   #locations: readonly NodeLocation[] = [];
-  #clockCheckAt = 0;
-  #minutesAhead = 0;
+  #clockCheckedAt: number = Number.NEGATIVE_INFINITY;
+  #clock: ClockComparison = SAME_TIME;
 
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
     this.#observer = new HealthObserver(this.#ports, options.discovery);
+    this.#clockSteps = new ClockSteps(options.wall);
     setMaxListeners(0, this.#stop.signal);
     const { failures } = this.#observer.activity;
     const unsubscribe = options.handle.subscribe((event) => failures.onEvent(event, options.handle.now()));
@@ -92,7 +99,8 @@ export class HealthMonitor implements Disposable {
     const now = handle.now();
     jobs.poll().catch((error: unknown) => reportFailure(error, 'observing queues and schedules'));
     tasks.poll().catch((error: unknown) => reportFailure(error, 'observing task sets'));
-    if (now >= this.#clockCheckAt) this.#checkClock(view, now);
+    this.#checkClockIfDue(view, now);
+    const lastSeen = this.#locateAbsentVoters(view);
     const report = this.#observer.observe({
       view,
       stats: handle.stats(),
@@ -101,8 +109,9 @@ export class HealthMonitor implements Disposable {
       isRequested,
       jobs: jobs.problems,
       taskSets: tasks.sets,
-      minutesAhead: this.#minutesAhead,
-      lastSeen: this.#locateAbsentVoters(view),
+      clock: this.#clock,
+      otherSecret: this.#secrets.findOtherSecrets(view, lastSeen, now),
+      lastSeen,
     });
     const text = formatHealthReport(report);
     this.#sampleEvery(text === undefined && !this.#observer.hasConditions ? HEALTHY_SAMPLE_MS : SAMPLE_MS);
@@ -118,15 +127,20 @@ export class HealthMonitor implements Disposable {
     });
   }
 
-  #checkClock(view: NodeView, now: number): void {
+  #checkClockIfDue(view: NodeView, now: number): void {
+    const isSuspect = this.#clock.blocksTls || (view.leader === undefined && view.role !== 'NonMember');
+    if (this.#clockSteps.take()) this.#clock = SAME_TIME;
+    else if (now - this.#clockCheckedAt < (isSuspect ? SUSPECT_CLOCK_CHECK_MS : CLOCK_CHECK_MS)) return;
     const peers = watchedPeers(view).filter(({ status }) => status === 'alive');
-    if (peers.length > 0) this.#clockCheckAt = now + CLOCK_CHECK_MS;
-    minutesAhead(peers, this.#options).then(
-      (minutes) => {
-        this.#minutesAhead = minutes;
-      },
-      (error: unknown) => this.#options.reportFailure(error, 'comparing clocks'),
-    );
+    if (peers.length > 0) this.#clockCheckedAt = now;
+    compareClocks(peers, this.#options)
+      .then((clock) => {
+        const isNews = clock.blocksTls && !this.#clock.blocksTls;
+        this.#clock = clock;
+        // Until the report says so, the node's advice blames the network.
+        if (isNews) this.#sample(false);
+      })
+      .catch((error: unknown) => this.#options.reportFailure(error, 'comparing clocks'));
   }
 
   /**
@@ -151,7 +165,10 @@ export class HealthMonitor implements Disposable {
 
   #log(view: NodeView): void {
     const { logger } = this.#options;
-    const members = memberFactsOf(view).map((one) => (one.name === view.id ? one : { ...one, report: undefined }));
+    // A peer's clock explains why this node sees it lag.
+    const isRelevant = ({ name, report }: MemberFacts): boolean =>
+      name === view.id || (report?.untimely.length ?? 0) > 0;
+    const members = memberFactsOf(view).map((one) => (isRelevant(one) ? one : { ...one, report: undefined }));
     const texts = this.#published === undefined ? [] : observedProblems(members);
     for (const text of texts) if (!this.#logged.includes(text)) logger.log('warn', 'health', { text });
     if (texts.length === 0 && this.#logged.length > 0)

@@ -34,6 +34,7 @@ import {
   TAG_ROLE,
   TAG_ZONE,
 } from '../../model/gossip/tags.ts';
+import type { ClockComparison } from './clock-check.ts';
 import { DiscoveredPeers, type PeerDiscovery } from './discovered-peers.ts';
 import { findMissingTasks, tasksMissedByOthers } from './missing-tasks.ts';
 import type { PortChecks } from './port-checks.ts';
@@ -70,7 +71,8 @@ export interface HealthSample {
   readonly jobs?: JobProblems;
   readonly taskSets?: StoredSets;
   readonly lastSeen?: readonly NodeLocation[];
-  readonly minutesAhead?: number;
+  readonly clock?: ClockComparison;
+  readonly otherSecret?: readonly string[];
 }
 
 export class HealthObserver {
@@ -127,7 +129,9 @@ export class HealthObserver {
       unreachable,
       discovered: discovered.filter(({ node }) => !unreachable.some((port) => port.node === node)),
       lastSeen: sample.lastSeen ?? [],
-      minutesAhead: sample.minutesAhead ?? 0,
+      minutesAhead: sample.clock?.minutesAhead ?? 0,
+      untimely: sample.clock?.blocksTls === true ? [view.id] : [],
+      otherSecret: sample.otherSecret ?? [],
       otherClusters: this.#otherClusters(sample, otherClusters),
       stalled: isLeader ? this.#stalledVoters(sample) : [],
       responsive: responsive.map(({ name }) => name),

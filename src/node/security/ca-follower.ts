@@ -12,6 +12,7 @@ import type { CertificateAuthority } from '../../io/tls/certificate-authority.ts
 import { doneMark, signerOf } from '../../io/tls/ca-rotation.ts';
 import { certificatesIn } from '../../io/tls/identity-directory.ts';
 import type { CaRotation, AuthView } from '../../model/security/auth.ts';
+import { reportsClock } from '../../io/tls/clock-text.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
@@ -232,9 +233,12 @@ export class CaFollower implements Disposable {
     const text = await findRejectionCause(gossip, material, this.#stop.signal);
     // The result does not apply if the certificate or the trusted CAs were replaced in the meantime.
     if (material !== security.identity.material) return;
-    if (text !== undefined && text !== this.#cause) logger.log('error', 'security', { text });
-    this.#cause = text;
-    if (text !== undefined) this.#deps.onRefused?.(text);
+    // Such a text has the current time, so it is never the same twice.
+    const cause = text !== undefined && reportsClock(text) ? 'clock' : text;
+    if (text !== undefined && cause !== this.#cause) logger.log('error', 'security', { text });
+    this.#cause = cause;
+    // The wrong clock may be the other node's, and the watches must survive until it is corrected.
+    if (text !== undefined && cause !== 'clock') this.#deps.onRefused?.(text);
   }
 
   #report(error: unknown): void {

@@ -8,6 +8,7 @@ import { backoffMs } from '../../base/backoff.ts';
 import type { IssuedCertificate } from '../../client/certificate-request.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { ClockSteps } from '../../io/clock-steps.ts';
 import { CERTIFICATE_LIFETIME_MS, BACKDATE_MS } from '../../io/tls/certificate-authority.ts';
 import { signerOf } from '../../io/tls/ca-rotation.ts';
 import { parseCertificateIdentity } from '../../io/tls/identity-directory.ts';
@@ -17,9 +18,13 @@ import { requestCertificateFromVoter } from './certificate-by-voter.ts';
 import { hostsOf, type NodeSecurity, ownCertificate } from './open-security.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 
-/** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
+/** The maximum timer duration. Capping it ensures that a clock that is being slewed is followed. */
 const CHECK_INTERVAL_MS_MAX = 300_000;
+/** A certificate that was issued by a wrong clock locks the node out until it notices the correction. */
+const CLOCK_POLL_MS = 2_000;
 const RETRY_MS_MIN = 100;
+/** The longest back-off while the certificate is not valid. */
+const RETRY_MS_MAX = 10_000;
 /** The back-off for a certificate that lacks one of the node's addresses. The node may not have met a voter yet. */
 const ADDRESS_RETRY_MS = 1_000;
 const ADDRESS_RETRY_MS_MAX = 30_000;
@@ -42,8 +47,13 @@ export interface RenewalDependencies {
 export class CertificateRenewal implements Disposable {
   readonly #deps: RenewalDependencies;
   readonly #stop: AbortController = new AbortController();
+  readonly #clockPoll: NodeJS.Timeout;
   #timer: NodeJS.Timeout | undefined;
   #logged = '';
+  /** The number of renewals that have failed in a row. */
+  #failures = 0;
+  /** Whether the certificate was renewed since the clock was last set. */
+  #isRenewed = false;
   /** The number of attempts to get a certificate for new addresses, or undefined if none is needed. */
   #addressAttempts: number | undefined;
   /** The CA that must sign the certificate. It is specified because a lagging voter would sign with the previous CA. */
@@ -53,6 +63,8 @@ export class CertificateRenewal implements Disposable {
 
   constructor(deps: RenewalDependencies) {
     this.#deps = deps;
+    const steps = new ClockSteps(deps.now);
+    this.#clockPoll = setInterval(() => steps.take() && this.#onClockSet(), CLOCK_POLL_MS).unref();
     this.checkAddresses();
   }
 
@@ -66,6 +78,7 @@ export class CertificateRenewal implements Disposable {
 
   [Symbol.dispose](): void {
     this.#stop.abort();
+    clearInterval(this.#clockPoll);
     clearTimeout(this.#timer);
   }
 
@@ -86,6 +99,12 @@ export class CertificateRenewal implements Disposable {
     return this.renew();
   }
 
+  #onClockSet(): void {
+    this.#failures = 0;
+    this.#isRenewed = false;
+    this.#schedule();
+  }
+
   async #renew(): Promise<boolean> {
     clearTimeout(this.#timer);
     const { security, logger } = this.#deps;
@@ -99,11 +118,14 @@ export class CertificateRenewal implements Disposable {
       const text = `renewed this node's certificate; it is valid until ${new X509Certificate(material.certificate).validTo}`;
       logger.log('info', 'security', { text });
       this.#logged = '';
+      this.#failures = 0;
+      this.#isRenewed = true;
       this.#addressAttempts = undefined;
       this.#schedule();
       return true;
     } catch (error) {
       if (this.#stop.signal.aborted) return false;
+      this.#failures += 1;
       if (this.#addressAttempts !== undefined) this.#addressAttempts += 1;
       const { validTo } = new X509Certificate(security.identity.material.certificate);
       const text = `this node's certificate expires on ${validTo} and cannot be renewed yet: ${errorMessage(error)}`;
@@ -128,10 +150,9 @@ export class CertificateRenewal implements Disposable {
       signing !== undefined &&
       now() < Date.parse(validFrom) &&
       now() >= Date.parse(new X509Certificate(signing.certificate).validFrom);
-    const inMs = isEarly ? 0 : issuedAt + Math.min(endsAt - issuedAt, lifetimeMs) / 2 - now();
-    // After a failure, retry after a tenth of the remaining time. A node that has been down for a long time tries
-    // immediately.
-    const laterMs = this.#logged === '' ? 0 : (endsAt - now()) / 10;
+    const spanMs = Math.min(endsAt - issuedAt, lifetimeMs);
+    const inMs = isEarly ? 0 : issuedAt + spanMs / 2 - now();
+    const laterMs = this.#pauseMs(isEarly ? 0 : endsAt - now(), spanMs);
     const attempts = this.#addressAttempts;
     const addressMs =
       attempts === undefined ? Number.POSITIVE_INFINITY : backoffMs(attempts, ADDRESS_RETRY_MS, ADDRESS_RETRY_MS_MAX);
@@ -142,6 +163,16 @@ export class CertificateRenewal implements Disposable {
       Math.min(waitMs, CHECK_INTERVAL_MS_MAX),
     );
     this.#timer.unref();
+  }
+
+  /** Returns the wait before a renewal that is due. A node that has been down for a long time tries immediately. */
+  #pauseMs(leftMs: number, spanMs: number): number {
+    const retryMsMax = leftMs > 0 ? Math.min(leftMs / 10, CHECK_INTERVAL_MS_MAX) : RETRY_MS_MAX;
+    if (this.#failures > 0)
+      return Math.min(backoffMs(this.#failures - 1, RETRY_MS_MIN, CHECK_INTERVAL_MS_MAX), retryMsMax);
+    // If this node's clock is far ahead of a voter's, every certificate from that voter is due when it arrives.
+    const isFromVoter = this.#isRenewed && this.#deps.security.keys.signing === undefined;
+    return isFromVoter ? Math.min(spanMs / 10, CHECK_INTERVAL_MS_MAX) : 0;
   }
 
   async #obtainCertificate(): Promise<Pick<TlsMaterial, 'certificate' | 'key'>> {

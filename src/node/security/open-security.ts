@@ -32,6 +32,8 @@ import { fingerprintOf, parseToken } from '../../io/tls/token-text.ts';
 import { readUserFile, SECRET_BYTES_MAX } from '../../io/user-file.ts';
 import type { GossipChecks } from '../../core/swim/swim.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { accordingToClock, reportsClock } from '../../io/tls/clock-text.ts';
+import { secretTag } from '../../model/security/secret-change.ts';
 import { type Identity, allowsRole, isSecretDomain } from '../../model/security/identity.ts';
 import { type ClusterId, type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { Configuration } from '../../model/cluster/log.ts';
@@ -97,6 +99,8 @@ export interface NodeSecurity {
    * undefined if the user manages the gossip keys, in which case the settings do not change.
    */
   readonly gossipChecksForRound: (plain: PlainConnections) => GossipChecks | undefined;
+  /** The value of `fn.secret`, if the node has a secret. */
+  readonly secretTag?: string;
   /** The user-supplied certificates, if they are in use. */
   readonly own?: OwnCertificates;
 }
@@ -148,8 +152,11 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
         usable,
         undefined,
       );
+    const unlessClock = reportsClock(unusableReason ?? '') ? 'correct the clock if it is wrong, or else ' : '';
     if (token === undefined)
-      throw new ConfigError([`${unusableReason}: start the node once with a --token from "funkctl token create"`]);
+      throw new ConfigError([
+        `${unusableReason}: ${unlessClock}start the node once with a --token from "funkctl token create"`,
+      ]);
   }
   if (token !== undefined) return await join(start, directory, token);
   if (!config.secure) {
@@ -233,7 +240,23 @@ async function fromSecret(
   // An ordinary restart writes nothing, so that it works on a full disk.
   else if (stored?.domain !== domain) save();
   const plain = await fetchSecuringRound(start, material);
-  return { ...secured({ ...start, plain }, undefined, { identity, material, authority }, gossipKeys), directory };
+  const domains = secrets.map(deriveDomain);
+  return {
+    ...secured({ ...start, plain }, undefined, { identity, material, authority }, gossipKeys),
+    directory,
+    secretTag: secretTag(domains, kept && newerDomain(domains, kept)),
+  };
+}
+
+/**
+ * Returns the domain of the secret that the node is changing to, if its directory shows that. The directory is written
+ * when the node first signs with a secret, so it predates the second secret in step 1, and has the other one in step 2.
+ */
+function newerDomain([first, second]: readonly string[], { identity, material }: StoredIdentity): string | undefined {
+  if (second === undefined) return undefined;
+  if (identity.domain === second) return first;
+  const wasTrusted = material.authorities.some((one) => new X509Certificate(one).subject.includes(second));
+  return identity.domain === first && !wasTrusted ? second : undefined;
 }
 
 /**
@@ -488,8 +511,9 @@ function findCertificateProblem(
     return `this node's certificate is for a ${role}, but the node is configured as a ${config.kind}`;
   const { validFrom, validTo: endsAt } = new X509Certificate(material.certificate);
   // This happens if a voter issued its own certificate while its clock was ahead.
-  if (now() < Date.parse(validFrom)) return `this node's certificate is not valid before ${validFrom}`;
-  return now() < Date.parse(endsAt) ? undefined : `this node's certificate expired on ${endsAt}`;
+  const clock = accordingToClock('this machine', now());
+  if (now() < Date.parse(validFrom)) return `this node's certificate is not valid before ${validFrom}, ${clock}`;
+  return now() < Date.parse(endsAt) ? undefined : `this node's certificate expired on ${endsAt}, ${clock}`;
 }
 
 /**

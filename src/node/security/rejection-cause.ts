@@ -1,12 +1,13 @@
 /**
- * Determines why the cluster's other nodes reject this node's certificate. Either the node was removed, or it was down
- * during a CA rotation.
+ * Determines why the cluster's other nodes reject this node's certificate. The node was removed, it was down during a
+ * CA rotation, or a clock is wrong.
  */
 import { CallRefusedError } from '../../client/client-errors.ts';
 import { signerOf } from '../../io/tls/ca-rotation.ts';
 import { fetchPresentedNode } from '../../io/tls/presented-ca.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { reportsClock } from '../../io/tls/clock-text.ts';
 import { reportsRemoval } from '../../model/cluster/removal.ts';
 
 /** The maximum number of nodes to contact. */
@@ -58,6 +59,7 @@ async function refusalAt(at: Endpoint, credentials: TlsMaterial, signal: AbortSi
   } catch (error) {
     signal.throwIfAborted();
     if (!(error instanceof CallRefusedError) || error.reason !== UNKNOWN_CALLER) return undefined;
+    if (reportsClock(error.message)) return `TLS between this node and ${formatEndpoint(at)} fails: ${error.message}`;
     // A certificate from the operator's CA is also rejected for a moment, until its announcement has arrived.
     if (credentials.domain !== undefined || reportsRemoval(error.message))
       return `${formatEndpoint(at)} rejected this node: ${error.message}`;

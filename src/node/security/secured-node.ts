@@ -28,7 +28,7 @@ import { SecureRounds } from './secure-rounds.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import { parseCertificate } from '../../io/tls/node-certificates.ts';
 import type { AuthView } from '../../model/security/auth.ts';
-import { TAG_CLUSTER_ID, TAG_PLAIN } from '../../model/gossip/tags.ts';
+import { TAG_CLUSTER_ID, TAG_PLAIN, TAG_SECRET } from '../../model/gossip/tags.ts';
 import { certificateTags } from '../own-tags.ts';
 import { NodeRevocation } from './node-revocation.ts';
 import { securedDataMarker } from './secured-data.ts';
@@ -106,7 +106,9 @@ export class SecuredNode implements AsyncDisposable {
   /** The tags that describe the node's certificate. */
   get trustTags(): Map<string, string> {
     const { material, plain } = this.identity;
-    return certificateTags(material, this.#revoked.validAt).set(TAG_PLAIN, plain);
+    const { secretTag } = this.#security;
+    const tags = certificateTags(material, this.#revoked.validAt).set(TAG_PLAIN, plain);
+    return secretTag === undefined ? tags : tags.set(TAG_SECRET, secretTag);
   }
 
   /**

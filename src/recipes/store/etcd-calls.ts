@@ -421,6 +421,8 @@ async function adviseTls({ endpoints }: StoreAddress): Promise<string> {
 /** Explains OpenSSL's error to a client that has a secret. */
 function adviseSecret(reason: string): string {
   if (reason.includes('wrong version number')) return `; the server does not use TLS: ${UNSET_SECRET}`;
+  if (/certificate (is not yet valid|has expired)/.test(reason))
+    return '; check the clocks on this machine and the node';
   return /self-signed|unable to (get|verify)/.test(reason) ? "; the cluster does not use this client's secret" : '';
 }
 

@@ -2,6 +2,7 @@
 import { accessTokenIn, basicLogin, isAccessToken } from '../../api/access/authorization-header.ts';
 import type { Caller } from '../../model/security/access.ts';
 import { type AccessToken, type AuthUser, type AuthView, belongsToUser } from '../../model/security/auth.ts';
+import { accordingToClock } from '../../io/tls/clock-text.ts';
 import type { Identity } from '../../model/security/identity.ts';
 import { verifySecret, parseToken } from '../../io/tls/token-text.ts';
 import { passwordMark, readLoginToken } from './login-tokens.ts';
@@ -157,12 +158,14 @@ function findStoredToken(text: string, view: AuthView): AccessToken | undefined 
  * Explains why an otherwise valid token cannot be used to authenticate requests. Returns undefined for any other
  * credential.
  */
-export function explainUnusableToken(authorization: string, view: AuthView): string | undefined {
+export function explainUnusableToken(authorization: string, view: AuthView, now: number): string | undefined {
   const stored = findStoredToken(accessTokenIn(authorization) ?? '', view);
   if (stored?.use.kind === 'join')
     return 'this token is for joining nodes: create a user token with "funkctl token create NAME"';
   if (stored?.isForOneUse === true)
     return 'a single-use token works only with "funkctl login": ask for a token created without --once';
+  if (stored !== undefined && stored.endsAt <= now)
+    return `this token has expired ${accordingToClock('the node', now)}`;
   return undefined;
 }
 

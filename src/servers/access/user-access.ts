@@ -21,6 +21,7 @@ import {
   type Principal,
 } from '../../model/security/access.ts';
 import { type AuthUser, type AuthView, belongsToUser } from '../../model/security/auth.ts';
+import { accordingToClock } from '../../io/tls/clock-text.ts';
 import type { Identity } from '../../model/security/identity.ts';
 import { removedText } from '../../model/cluster/removal.ts';
 import type { AuditLog } from './audit-log.ts';
@@ -139,9 +140,10 @@ export class UserAccess implements AccessControl, Logins {
     if (!this.#options.isSecured && need.kind === 'manage' && need.permission === 'read') return undefined;
     const credential = this.#credentialOf(caller);
     if (credential !== undefined) return this.#missingPermission(credential, need);
-    if (state.kind === 'confirmed') return { kind: 'unknown', reason: describeAuthFailure(caller, state.view) };
+    const now = this.#options.wall();
+    if (state.kind === 'confirmed') return { kind: 'unknown', reason: describeAuthFailure(caller, state.view, now) };
     if (caller.token !== undefined || caller.identity !== undefined) return unverified(this.#tracker.failureCause);
-    return { kind: 'unknown', reason: caller.removed === undefined ? NO_CREDENTIAL : removedText(caller.removed) };
+    return { kind: 'unknown', reason: describeAnonymous(caller, now) };
   }
 
   /** Applies protected mode. Once passwords are enabled, a caller without one has as little access at any address. */
@@ -380,12 +382,19 @@ function authorizeNode(
   };
 }
 
-function describeAuthFailure({ identity, token, removed }: Caller, view: AuthView): string {
+function describeAnonymous({ removed, untimely }: Caller, now: number): string {
+  if (removed !== undefined) return removedText(removed);
+  if (untimely === undefined) return NO_CREDENTIAL;
+  return `${NO_CREDENTIAL}, and the presented certificate ${untimely} ${accordingToClock('the node', now)}`;
+}
+
+function describeAuthFailure(caller: Caller, view: AuthView, now: number): string {
+  const { identity, token, removed } = caller;
   if (removed !== undefined) return removedText(removed);
   if (token !== undefined)
-    return explainUnusableToken(token, view) ?? 'the token or password is invalid, expired or revoked';
+    return explainUnusableToken(token, view, now) ?? 'the token or password is invalid, expired or revoked';
   if (identity?.kind === 'user') return `the certificate's user ${identity.user} does not exist in this cluster`;
-  return NO_CREDENTIAL;
+  return describeAnonymous(caller, now);
 }
 
 function describeMissingPermission(need: AccessRequirement): string {

@@ -12,6 +12,7 @@ import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { exemptFromThrottle, markProbing } from '../../io/pacing/read-throttle.ts';
 import { noteInput } from '../../io/pacing/time-budget.ts';
 import { RetainedCertificate } from '../../io/tls/retained-certificate.ts';
+import { untimelinessOf } from '../../io/tls/secure-names.ts';
 import type { PresentedCertificate } from '../../io/tls/tls-identity.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import type { CallCounts } from './call-counts.ts';
@@ -174,7 +175,7 @@ export class PacedCalls {
     let connection = this.#connections.get(session ?? call);
     if (connection === undefined) {
       const peer = peerText(call.getPeer());
-      connection = { session, authContext: retainedAuthContext(call), peer, isProbing: false };
+      connection = { session, authContext: retainedAuthContext(call, session), peer, isProbing: false };
       this.#connections.set(session ?? call, connection);
       session?.on('ping', noteInput).on('goaway', noteInput);
     }
@@ -182,9 +183,9 @@ export class PacedCalls {
   }
 }
 
-function retainedAuthContext(call: NextCall): Connection['authContext'] {
+function retainedAuthContext(call: NextCall, session: Http2Session | undefined): Connection['authContext'] {
   const context = call.getAuthContext();
-  if (context.sslPeerCertificate === undefined) return context;
+  if (context.sslPeerCertificate === undefined) return { ...context, ...untimelinessOf(session?.socket) };
   // The handlers use only the fields of a `PresentedCertificate`.
   const certificate: PresentedCertificate = new RetainedCertificate(context.sslPeerCertificate);
   return { ...context, sslPeerCertificate: certificate as PeerCertificate };

@@ -282,9 +282,12 @@ export function callerOf(
   metadata: Metadata,
   identity: TlsIdentity | undefined,
 ): Caller {
-  const certificate = identity && call.getAuthContext().sslPeerCertificate;
+  // `paced-calls.ts` adds the second field.
+  const context: (ReturnType<typeof call.getAuthContext> & Pick<Caller, 'untimely'>) | undefined =
+    identity && call.getAuthContext();
   const sent = (name: string): string | undefined => metadata.get(name)[0]?.toString();
-  return identifyCaller({ address: call.getPeer(), certificate, sent }, identity);
+  const caller = identifyCaller({ address: call.getPeer(), certificate: context?.sslPeerCertificate, sent }, identity);
+  return context?.untimely === undefined ? caller : { ...caller, untimely: context.untimely };
 }
 
 /** Identifies a caller by its connection and its headers or metadata. `peerText` must have formatted the address. */

@@ -4,6 +4,7 @@
  * selects an installed package.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { describe, it, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { skipWithout } from '../../peers/peer.ts';
@@ -14,7 +15,7 @@ import { skipWithoutMounts } from '../support/small-disk.ts';
 
 const WORDS_MAX = 50;
 const CONSOLE = fileURLToPath(new URL('../programs/console-findings.js', import.meta.url));
-const METRICS = "fetch('http://127.0.0.1:7950/metrics').then((response) => response.text()).then(console.log)";
+const PAGE = fileURLToPath(new URL('../programs/local-page.js', import.meta.url));
 
 /** What the tools say on some machines. */
 interface Diagnosis {
@@ -29,8 +30,8 @@ interface Incident {
   readonly name: string;
   readonly setup?: Setup;
   readonly cause: (lan: IncidentLan) => unknown;
-  /** The problems that pc1 exports for the alerts, including those that a cause hides. */
-  readonly exported: readonly string[];
+  /** The problems that pc1 exports for the alerts, including those that a cause hides, unless they vary. */
+  readonly exported?: readonly string[];
   readonly diagnoses: readonly Diagnosis[];
   /** Checks other commands while the incident lasts. */
   readonly meanwhile?: (lan: IncidentLan) => unknown;
@@ -58,6 +59,57 @@ function alone(at: number, others: string): Diagnosis {
   const cutOff = `If they are running, pc${at} is cut off and the cluster may still work: repair the network.`;
   const start = `Otherwise, start pc[${others}] \\S+ or pc[${others}] \\S+ with its data: one more voter is needed`;
   return { on: [at], exitCode: 2, problem: 'NoLeader', says: new RegExp(`^${text} ${cutOff} ${start}\\.?$`) };
+}
+
+const OLD = randomBytes(32).toString('base64');
+const NEW = randomBytes(32).toString('base64');
+/** Far less than the 5 minutes that a node once took, with a margin for a busy machine. */
+const RECOVERY_MS = 30_000;
+
+function bootWithWrongClock(daysAhead: 30 | -30): Incident {
+  const direction = daysAhead > 0 ? 'ahead of' : 'behind';
+  const says = `(?:29|30)d \\w+ ${direction}`;
+  const text = `The clock on pc3 is ${says} the other nodes' clocks, so certificates are rejected between them\\.`;
+  return {
+    name: `a boot with a secret, and a clock that is 30 days ${direction} the others`,
+    setup: { secret: OLD },
+    cause: async (lan) => {
+      await lan.stop(3);
+      lan.setDaysAhead(daysAhead);
+      lan.start(3);
+    },
+    exported: ['ClockBlocksTls', 'NextLossStopsCluster', 'VoterNotReplicating'],
+    diagnoses: [{ on: [1], exitCode: 2, problem: 'ClockBlocksTls', says: new RegExp(`^${text}.* with NTP\\.`) }],
+    meanwhile: async (lan) => {
+      assert.match(await lan.run(3, 'status'), new RegExp(`this node's clock is ${says}`));
+      const { output } = await lan.check(3);
+      assert.match(output, new RegExp(`^FUNKNODE CRITICAL - clocks: ${text}`));
+      assert.doesNotMatch(output, /did not respond/);
+      assert.match(lan.log(3), /TLS between this node and \S+ fails: .*'s clock, which shows/);
+      for (const at of [1, 2, 3]) assert.doesNotMatch(lan.log(at), /log in|login|firewall|rejected this node/);
+    },
+    follow: async (lan) => {
+      const from = lan.log(3).length;
+      lan.setDaysAhead(0);
+      await until('pc3 serves', () => /state Operational/.test(lan.log(3).slice(from)) || lan.log(3), RECOVERY_MS);
+    },
+  };
+}
+
+function untilChecked(lan: IncidentLan, at: number, exitCode: number, expected: RegExp): Promise<void> {
+  const matches = async (): Promise<true | string> => {
+    const { code, output } = await lan.check(at);
+    return (code === exitCode && expected.test(output)) || output;
+  };
+  return until(`check prints ${expected}`, matches, TIMEOUT_MS / 2);
+}
+
+/** Restarts the machines' nodes one at a time, and waits until each has its vote again. */
+async function roll(lan: IncidentLan, machines: readonly number[], secret: string): Promise<void> {
+  for (const at of machines) {
+    await lan.restartWithSecret(at, secret);
+    await until(`pc${at} serves`, () => /state Operational/.test(lan.log(at)) || lan.log(at), TIMEOUT_MS);
+  }
 }
 
 const INCIDENTS: readonly Incident[] = [
@@ -238,6 +290,71 @@ const INCIDENTS: readonly Incident[] = [
       lan.start(3);
     },
   },
+  bootWithWrongClock(30),
+  bootWithWrongClock(-30),
+  {
+    name: 'a node that misses the first step of a change of the secret',
+    setup: { secret: OLD },
+    cause: async (lan) => {
+      await roll(lan, [1, 2], `${OLD},${NEW}`);
+      await untilChecked(lan, 1, 1, /^FUNKNODE WARNING - secret: pc3 has not done step 1 [^;]* Do not start the next/);
+      // If pc3 is the leader, pc1 does not serve until pc2 has restarted too.
+      await lan.restartWithSecret(1, `${NEW},${OLD}`);
+      await roll(lan, [2], `${NEW},${OLD}`);
+    },
+    diagnoses: [
+      warning(
+        [1],
+        'SecretsDiffer',
+        'pc3 cannot communicate with pc[12](?:, pc[12])?, because their secrets differ\\..*',
+      ),
+    ],
+    meanwhile: (lan) => untilChecked(lan, 3, 2, /^FUNKNODE CRITICAL - voters: [^;]*secrets/),
+    follow: async (lan) => {
+      await roll(lan, [3], `${NEW},${OLD}`);
+      await untilChecked(lan, 1, 0, /secret: all nodes have done step 2 of the change, so the next step is safe/);
+      await roll(lan, [1, 2], NEW);
+      await untilChecked(lan, 1, 1, /^FUNKNODE WARNING - secret: pc3 has not done step 3 /);
+      await roll(lan, [3], NEW);
+    },
+  },
+  {
+    name: 'a node that starts the second step of a change of the secret too early',
+    setup: { secret: OLD },
+    cause: async (lan) => {
+      await roll(lan, [1], `${OLD},${NEW}`);
+      await lan.restartWithSecret(2, `${NEW},${OLD}`);
+    },
+    diagnoses: [
+      warning(
+        [1],
+        'SecretsDiffer',
+        "pc[23] cannot communicate with pc[23], because their secrets differ. pc3 has not done step 1 of the secret's change\\..*",
+      ),
+    ],
+    follow: async (lan) => {
+      await roll(lan, [3, 1], `${NEW},${OLD}`);
+    },
+  },
+  {
+    name: 'a killed process, seen through a tunnel',
+    setup: { secret: OLD },
+    cause: async (lan) => {
+      const { code, output } = await lan.checkThroughTunnel(3);
+      assert.equal(code, 0, output);
+      assert.match(output, /^FUNKNODE OK - healthy; 1 of 3 voters can fail /);
+      assert.match(output, /^OK +nodes: 3 nodes respond \(this machine cannot reach pc[12], pc[12], so the conn/m);
+      await lan.kill(3);
+    },
+    exported: VOTER_DOWN,
+    diagnoses: [PC3_DOWN],
+    meanwhile: async (lan) => {
+      const [local, remote] = [await lan.check(1), await lan.checkThroughTunnel(2)];
+      assert.deepEqual([remote.code, remote.output.split(' | ')[0]], [1, local.output.split(' | ')[0]]);
+      assert.match(remote.output, /nodes: .*\(this machine cannot reach pc1, so/);
+    },
+    follow: (lan) => lan.start(3),
+  },
   {
     name: 'a small store that is full',
     setup: { options: ['--quota-backend-bytes', String(2 * 1024 * 1024)] },
@@ -359,7 +476,7 @@ async function verify(lan: IncidentLan, at: number, { exitCode, problem, says }:
 
 async function untilExported(lan: IncidentLan, expected: readonly string[]): Promise<void> {
   const hasAll = async (): Promise<true | string> => {
-    const samples = (await lan.node(1, '-e', METRICS)).matchAll(/^funknode_health_problem\{problem="(\w+)"/gm);
+    const samples = (await lan.node(1, PAGE, '/metrics')).matchAll(/^funknode_health_problem\{problem="(\w+)"/gm);
     const names = new Set([...samples].map(([, name]) => name).filter((name) => name !== 'Late'));
     return [...names].sort().join() === expected.toSorted().join() || [...names].join();
   };
@@ -374,7 +491,7 @@ async function run(
   await lan.form(setup);
   await lan.run(1, 'kv put kept yes');
   await cause(lan);
-  await untilExported(lan, exported);
+  if (exported !== undefined) await untilExported(lan, exported);
   const texts: string[] = [];
   for (const diagnosis of diagnoses) for (const at of diagnosis.on) texts.push(await verify(lan, at, diagnosis));
   for (const text of new Set(texts)) test.diagnostic(`${text.split(' ').length} words: ${text}`);
@@ -385,6 +502,8 @@ async function run(
   assert.equal((await lan.run(3, 'kv get kept')).trim(), 'yes');
 }
 
-describe('an ordinary incident', { skip: skipWithoutNamespaces() || skipWithoutMounts() || skipWithout('nft') }, () => {
+describe('an ordinary incident', {
+  skip: skipWithoutNamespaces() || skipWithoutMounts() || skipWithout('nft') || skipWithout('gcc'),
+}, () => {
   for (const incident of INCIDENTS) it(incident.name, (test) => run(test, incident));
 });

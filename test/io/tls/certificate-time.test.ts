@@ -27,7 +27,7 @@ it('a certificate is overdue when less than a quarter of its validity period is 
 
 it('the status of a secured node reports how long its certificate remains valid', async () => {
   const call = {
-    request: { probe: false },
+    request: { probe: false, nodeId: '' },
     caller: { address: '', identity: undefined, token: undefined },
     hops: 0,
     deadline: 0,

@@ -1,6 +1,6 @@
 /** Collects from the node's components the input from which `node-state.ts` derives its state. */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { applicationState, TAG_ATTACHMENT } from '../../../model/gossip/tags.ts';
+import { applicationState, TAG_ATTACHMENT, TAG_HEALTH } from '../../../model/gossip/tags.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterCreation } from '../identity/cluster-creation.ts';
@@ -124,6 +124,7 @@ export function buildNodeStateInput(
     awaited: clusterIdentity.awaited,
     unreached: () => peers.unreached(),
     refusals: () => peers.refusals(),
+    healthTag: () => peers.tags.get(TAG_HEALTH),
     outsiders: () => outsiders.describe(),
   };
 }

@@ -106,6 +106,8 @@ export interface NodeStateInput {
   readonly unreached: () => readonly string[];
   /** Returns each address that responded but refused to gossip with this node, with the reason. */
   readonly refusals: () => readonly string[];
+  /** Returns the node's own `fn.health` tag. */
+  readonly healthTag?: () => string | undefined;
   /** Describes the discovered nodes that this node cannot join, if there are any. */
   readonly outsiders?: () => OutsiderWait | undefined;
 }

@@ -1,5 +1,6 @@
 /** Determines what is blocking a node, which nodes it is waiting for, and what an operator can do about it. */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { lockoutAdvice } from '../../../model/health/lockout.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import { formatNodesToStart } from '../../../model/node/node-location.ts';
@@ -51,8 +52,10 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
   // An election with a split vote can take two election timeouts.
   if (input.now - input.leaderLostAt < Math.max(QUORUM_TIMEOUT_MS, 2 * (input.electionMs ?? 0)))
     return waitingOnConflict(input);
-  const alive = new Set(input.aliveOthers().map((other) => other.member));
   const { voters } = input.configuration;
+  const lockout = lockoutAdvice(input.healthTag?.(), voters.map(nodeIdOf));
+  if (lockout !== undefined) return { reason: 'leader', nodes: [], since: input.leaderLostAt, advice: lockout };
+  const alive = new Set(input.aliveOthers().map((other) => other.member));
   const isDown = (member: MemberId): boolean =>
     member !== input.self && !(alive.has(member) && input.isResponsive(nodeIdOf(member)));
   const missing = voters.filter(isDown);

@@ -3,8 +3,10 @@
 
 export interface GetStatusRequest {
   'probe'?: (boolean);
+  'nodeId'?: (string);
 }
 
 export interface GetStatusRequest__Output {
   'probe': (boolean);
+  'nodeId': (string);
 }

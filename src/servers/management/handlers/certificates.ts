@@ -28,6 +28,7 @@ import {
 import { type Identity, allowsRole, isSecretDomain } from '../../../model/security/identity.ts';
 import { type ClusterId, isNodeId } from '../../../model/ids.ts';
 import type { NodeView } from '../../../model/node/node-view.ts';
+import { accordingToClock } from '../../../io/tls/clock-text.ts';
 import { removedText } from '../../../model/cluster/removal.ts';
 import { TAG_ROLE } from '../../../model/gossip/tags.ts';
 import { atLeader } from '../leader-forwarder.ts';
@@ -137,7 +138,9 @@ async function verifyToken(store: StoreAccess, text: string): Promise<VerifiedTo
     throw new BadTokenError(
       `unknown token: it has already been used, was revoked, or has expired; ${NEW_TOKEN_ADVICE}`,
     );
-  if (token.endsAt <= new SystemClock().wall()) throw new BadTokenError(`this token has expired; ${NEW_TOKEN_ADVICE}`);
+  const now = new SystemClock().wall();
+  if (token.endsAt <= now)
+    throw new BadTokenError(`this token has expired ${accordingToClock('the node', now)}; ${NEW_TOKEN_ADVICE}`);
   const { use } = token;
   return { token, user: use.kind === 'login' ? users.find(({ name }) => name === use.user) : undefined, revision };
 }

@@ -13,6 +13,8 @@ import { memberFactsOf } from '../../../model/health/member-facts.ts';
 import { observedProblems } from '../../../model/health/verdict.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { lookUpEndpoints } from '../endpoint-directory.ts';
+import { atNode } from '../leader-forwarder.ts';
+import { loadProtos } from '../../../api/management/protos.ts';
 import { memberMessages, statusMessage } from '../node-messages.ts';
 import type { HandlerContext } from '../rpc.ts';
 import { AGES_VALID_MS, SharedResponses, withOwnFields } from '../shared-responses.ts';
@@ -46,8 +48,18 @@ const MEMBERS: SharedResponses<ListMembersResponse> = new SharedResponses(
 );
 const ENDPOINTS: SharedResponses<ListEndpointsResponse> = new SharedResponses(({ members }) => [members]);
 
-/** Implements funk.v1 GetStatus, which returns this node's status in any state. */
+/** Implements funk.v1 GetStatus, which returns a node's status in any state. */
 export function getStatus(
+  context: HandlerContext,
+  call: UnaryCall<GetStatusRequest__Output>,
+): GetStatusResponse | Promise<GetStatusResponse> {
+  if (call.request.nodeId === '') return localStatus(context, call);
+  return atNode<GetStatusRequest__Output, GetStatusResponse>(context, call, loadProtos().node.GetStatus, async () =>
+    localStatus(context, call),
+  ).then((response) => ({ ...response, yourAddress: call.caller.address }));
+}
+
+function localStatus(
   context: HandlerContext,
   call: UnaryCall<GetStatusRequest__Output>,
 ): GetStatusResponse | Promise<GetStatusResponse> {

@@ -119,6 +119,8 @@ export class NonMemberForwarding implements Disposable {
 
   async #merge(definition: Definition, local: Unary, call: UnaryCall<unknown>): Promise<unknown> {
     const merge = present(MERGES.get(definition.path.slice(1)), 'a merged method must have a merge function');
+    // The response is about another node, so this node's upstream has nothing to add.
+    if (((call.request as Fields)['nodeId'] ?? '') !== '') return await local(this.#context, call);
     // Only the called node is asked to test its peers' ports.
     const request = { ...(call.request as Fields), probe: false };
     const forwarded = forwardUnary(this.#upstream, definition, { ...call, request })

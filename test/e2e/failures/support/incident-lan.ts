@@ -3,15 +3,19 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { SpawnedProcess } from '../../../support/spawned-process.ts';
 import { IN_EVERY_THREAD } from '../../../support/thread-preload.ts';
 import { until } from '../../../support/until.ts';
-import { BUILD, Lan, pressCtrlC } from '../../support/lan.ts';
+import { BUILD, Lan, logs, pressCtrlC } from '../../support/lan.ts';
 import { namespaceOf } from '../../support/network-namespaces.ts';
 import { SmallDisk } from '../../support/small-disk.ts';
+import { WrongClock } from '../../support/wrong-clock.ts';
 
 export const MACHINES = [1, 2, 3] as const;
 export const TIMEOUT_MS = 180_000;
+const LAPTOP = 4;
+const FORWARDER = fileURLToPath(new URL('../../programs/forwarder.js', import.meta.url));
 const OPTIONS = ['--cluster-name', 'lab'];
 /** A busy test machine delays event loops, which is not the incident under test. */
 const CHECK = ['check', '--loop-delay', '1m:1m'];
@@ -20,6 +24,8 @@ export interface Setup {
   readonly isLeader?: boolean;
   readonly hasSmallDisk?: boolean;
   readonly options?: readonly string[];
+  /** The value of `FUNKNODE_SECRET` on every machine. */
+  readonly secret?: string;
 }
 
 interface Result {
@@ -28,13 +34,16 @@ interface Result {
 }
 
 export class IncidentLan implements AsyncDisposable {
-  readonly #lan: Lan = new Lan(MACHINES.length);
+  readonly #lan: Lan = new Lan(LAPTOP);
   readonly #nodes: Map<number, SpawnedProcess> = new Map();
+  readonly #variables: Map<number, Readonly<Record<string, string>>> = new Map();
   #disk: SmallDisk | undefined;
+  #clock: WrongClock | undefined;
   #options: readonly string[] = OPTIONS;
 
   /** Starts the cluster. pc3 is a follower, unless `isLeader` is set. */
-  async form({ isLeader = false, hasSmallDisk = false, options = [] }: Setup): Promise<void> {
+  async form({ isLeader = false, hasSmallDisk = false, options = [], secret }: Setup): Promise<void> {
+    if (secret !== undefined) for (const at of MACHINES) this.#setVariables(at, { FUNKNODE_SECRET: secret });
     this.#options = [...OPTIONS, ...options];
     if (hasSmallDisk) {
       this.#disk = await SmallDisk.mount(join(this.#lan.home(3), '.local'), 12);
@@ -95,6 +104,49 @@ export class IncidentLan implements AsyncDisposable {
     const preload = join(this.#lan.home(at), 'clock.cjs');
     writeFileSync(preload, `${IN_EVERY_THREAD} const { now } = Date; Date.now = () => now() + ${ms};`);
     this.#nodes.set(at, this.#lan.spawn(at, ['--require', preload, BUILD.funknode, '--zeroconf', ...this.#options]));
+  }
+
+  /** Sets pc3's clock, for the programs that have started there since the first call. */
+  setDaysAhead(days: number): void {
+    this.#clock ??= new WrongClock();
+    this.#clock.setDaysAhead(days);
+    this.#setVariables(3, this.#clock.env);
+  }
+
+  /** Restarts a node with another value of `FUNKNODE_SECRET`, which the machine's other programs get too. */
+  async restartWithSecret(at: number, secret: string): Promise<void> {
+    await this.stop(at);
+    this.#setVariables(at, { FUNKNODE_SECRET: secret });
+    this.start(at);
+    await logs(this.#nodes.get(at) ?? assert.fail(), /member \w+ joined/);
+  }
+
+  #setVariables(at: number, variables: Readonly<Record<string, string>>): void {
+    const all = { ...this.#variables.get(at), ...variables };
+    this.#variables.set(at, all);
+    this.#lan.wrappers.set(at, ['env', ...Object.entries(all).map(([name, value]) => `${name}=${value}`)]);
+  }
+
+  /** Returns the log of the node's current process. */
+  log(at: number): string {
+    return this.#nodes.get(at)?.output ?? '';
+  }
+
+  /** Runs `check` on a fourth machine, whose only way into the cluster is a TCP forwarder to one node. */
+  async checkThroughTunnel(to: number, ...args: string[]): Promise<Result> {
+    if (!this.#variables.has(LAPTOP)) {
+      this.#setVariables(LAPTOP, this.#variables.get(1) ?? {});
+      this.nft(
+        LAPTOP,
+        'table ip wall { chain c { type filter hook output priority 0; ip daddr != 127.0.0.1 drop; }; }',
+      );
+    }
+    const socket = join(this.#lan.home(to), 'tunnel');
+    rmSync(socket, { force: true });
+    await using far = this.#lan.spawn(to, [FORWARDER, socket, '7948']);
+    await using near = this.#lan.spawn(LAPTOP, [FORWARDER, '17948', socket]);
+    await Promise.all([logs(far, /listening/), logs(near, /listening/)]);
+    return await this.check(LAPTOP, '--endpoint', '127.0.0.1:17948', ...args);
   }
 
   /** Runs the usual command on a machine whose node is still running. */
