@@ -39,7 +39,11 @@ export function clusterFacts(
     stateForMs: status.stateForMs + ageMs,
     leader,
     members,
-    shardCount: status.shardCount,
+    // The status does not count the new shards of a resize.
+    shardCount: Math.max(
+      status.shardCount,
+      owned.values().reduce((sum, shards) => sum + shards, 0),
+    ),
     unserved: countUnserved(members, owned),
     isMoving: status.pendingVersion !== 0,
     waiting: waiting ? { ...waiting, forMs: waiting.forMs + ageMs } : undefined,

@@ -23,9 +23,10 @@ export function addDataVerbs(funkctl: Command): void {
     .summary("find a key's shard and its owner")
     .argument('<key>', 'the key, as the service passes it to shardOf')
     .option('--integer', 'hash the key as an integer instead of as text')
-    .action(async (key: string, { integer }: { readonly integer?: boolean }, command) => {
+    .addOption(new Option('--hex', 'hash the bytes that the key gives in hexadecimal').conflicts('integer'))
+    .action(async (key: string, { integer, hex }: { readonly integer?: boolean; readonly hex?: boolean }, command) => {
       const { showOwner } = await import('./commands/shards.ts');
-      await showOwner(key, integer === true ? 'integer' : 'text', globals(command));
+      await showOwner(key, integer === true ? 'integer' : hex === true ? 'data' : 'text', globals(command));
     });
   verb(funkctl, 'backup', 'save the replicated state (shard map, keys and values, settings) to a file')
     .summary('save the replicated state to a file')
@@ -208,7 +209,7 @@ function addQueueVerbs(funkctl: Command): void {
     verb(queues, name, description)
       .argument('<namespace>', 'the option "namespace" of coordination()')
       .argument('<queue>');
-  verb(queues, 'list', 'list the queues that have items or workers, with the number of items in each state')
+  verb(queues, 'list', 'list the queues that have items, with the number of items in each state')
     .alias('ls')
     .argument('[namespace]', 'only queues in this namespace; default: search all keys')
     .action(async (namespace: string | undefined, _flags, command) => {

@@ -3,10 +3,11 @@ import { stripVTControlCharacters } from 'node:util';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import { TAG_ZONE } from '../../src/model/gossip/tags.ts';
 import type { Severity } from '../../src/model/health/finding.ts';
-import { type ClusterFacts, FAILURE_CONFIRMATION_MS, spareVoters } from '../../src/model/health/cluster-facts.ts';
+import { type ClusterFacts, FAILURE_CONFIRMATION_MS, toleratedFailures } from '../../src/model/health/cluster-facts.ts';
 import { diagnoseCluster } from '../../src/model/health/verdict.ts';
 import { clusterFacts, listedMember } from './cluster-facts.ts';
 import { styled } from './colors.ts';
+import { stateWord } from '../../src/model/node/member-list.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
 import { memberState } from './commands/members.ts';
 import { withHostColumn } from './host-names.ts';
@@ -147,9 +148,9 @@ export class TopState {
     const members = [...this.#members.values()].sort(
       (a, b) => Number(a.serfState === 'alive') - Number(b.serfState === 'alive') || (a.name < b.name ? -1 : 1),
     );
-    const cells = members.slice(0, available).map(({ name, role, serfState, isDrained, tags }) => {
+    const cells = members.slice(0, available).map(({ name, role, serfState, isDrained, isRemoved, tags }) => {
       const shards = this.#shards.get(name) ?? 0;
-      const state = serfState === '' ? 'unknown' : memberState({ serfState, isDrained });
+      const state = stateWord({ status: memberState({ serfState, isDrained }), isRemoved });
       return [name, role, state, tags[TAG_ZONE] ?? '-', String(shards)].map(printable);
     });
     const ids = members.map(({ name }) => name);
@@ -179,14 +180,14 @@ function findingLines(facts: ClusterFacts, columns: number): readonly string[] {
   });
 }
 
-function factTexts(facts: ClusterFacts, { term, restartPermit }: NodeStatus): readonly string[] {
-  const { members, leader, shardCount, isMoving } = facts;
+function factTexts(facts: ClusterFacts, { term, restartPermit, shardCount }: NodeStatus): readonly string[] {
+  const { members, leader, isMoving } = facts;
   const voters = members.filter(({ isVoter }) => isVoter).length;
   const alive = members.filter(({ status }) => status === 'alive').length;
-  const spare = spareVoters(facts);
+  const spare = toleratedFailures(facts);
   return [
     leader === '' ? 'no leader' : `leader ${printable(leader)}, term ${term}`,
-    `${voters} voters, ${spare < 0 ? 'no majority' : `${spare} can fail`}`,
+    `${voters} voters${spare === undefined ? '' : spare < 0 ? ', no majority' : `, ${spare} can fail`}`,
     `${alive} of ${members.length} members alive`,
     `${shardCount} shards${isMoving ? ', some moving' : ''}`,
     ...(restartPermit === null ? [] : [`${printable(restartPermit.nodeId)} is restarting`]),

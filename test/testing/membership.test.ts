@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { StartCheck } from '../../src/core/cluster/identity/start-check.ts';
 import { type FunkNode, formatEndpoint } from '../../src/index.ts';
-import { lookUpEndpoints } from '../../src/servers/management/endpoint-directory.ts';
+import { lookUpEndpoints } from '../../src/model/gossip/endpoint-directory.ts';
 import { startCluster, type TestCluster } from '../../src/testing.ts';
 import { until } from '../support/until.ts';
 

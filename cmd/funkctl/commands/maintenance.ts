@@ -162,7 +162,7 @@ export async function undrainNode(argument: string | undefined, options: GlobalO
     client.undrain({ ...(node !== undefined && { node }), timeoutMs: options.timeoutMs }),
   );
   if (options.json) return printJson({ nodeId: undrained, drained: false });
-  printLine(`Node ${printable(undrained)} can own shards again`);
+  printLine(`Node ${printable(undrained)} is not drained`);
 }
 
 /**

@@ -1,6 +1,7 @@
 /** The commands that list the members of a cluster and their endpoints. */
 import { CallRefusedError, type ClusterEndpoint, type ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/gossip/tags.ts';
+import { stateWord } from '../../../src/model/node/member-list.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import { warnIfStale, warningIfStale } from '../any-node.ts';
 import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
@@ -70,20 +71,16 @@ function formatRow(member: ClusterMember): Cell[] {
     member.role,
     // The age is not available for Raft members that are unknown to gossip.
     member.serfState === '' ? '-' : formatDuration(member.ageMs),
-    member.isRemoved ? { text: 'removed', color: 'yellow' } : stateText(memberState(member)),
+    stateCell(stateWord({ status: memberState(member), isRemoved: member.isRemoved })),
     member.managementAddress === '' ? '-' : printable(member.managementAddress),
     member.heardMsAgo < 0 ? '-' : formatDuration(member.heardMsAgo),
   ];
 }
 
-function stateText(state: string): Cell {
-  // The member has been removed from the gossip member list, or has not been seen since the responding node started.
-  if (state === '') return { text: 'unknown', color: 'red' };
-  return state === 'failed'
-    ? { text: state, color: 'red' }
-    : state === 'alive'
-      ? state
-      : { text: state, color: 'yellow' };
+function stateCell(state: string): Cell {
+  return state === 'alive'
+    ? state
+    : { text: state, color: state === 'failed' || state === 'unknown' ? 'red' : 'yellow' };
 }
 
 function addressAndTags(member: ClusterMember): string[] {

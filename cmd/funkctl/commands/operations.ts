@@ -36,7 +36,12 @@ export async function pauseMoves(
       EXIT_USAGE,
       'a pause requires a reason and a duration, such as: --reason "new switch" --for 2h',
     );
-  await withVoter({ ...options, isIdempotent: true }, (client) => client.operations.pause({ holder, reason, forMs }));
+  const replaced = await withVoter({ ...options, isIdempotent: true }, async (client) => {
+    const { pauses } = await readClusterStatus(client);
+    await client.operations.pause({ holder, reason, forMs });
+    return pauses.filter((pause) => pause.holder === holder && pause.endsInMs > forMs);
+  });
+  if (replaced.length > 0) printNotice(`This replaces a longer pause (${pausesText(replaced)})`);
   if (options.json) return printJson({ holder, reason, endsInMs: forMs });
   printLine(`Voluntary moves are paused for ${formatDuration(forMs)} (held by ${printable(holder)})`);
 }

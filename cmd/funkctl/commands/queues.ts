@@ -2,21 +2,15 @@
  * `funkctl queues`: lists the recipes' queues, and lists, retries and removes their dead letters. It uses only the
  * key-value API, so it needs the permissions of `funkctl kv`.
  */
+import { type DeadLetterChange, DeadLetters, mapLimited } from '../../../src/api/dead-letter-changes.ts';
 import { countQueue, type RangeFound } from '../../../src/api/queue-counts.ts';
-import type { KeyValue, KvClient } from '../../../src/client.ts';
+import type { KvClient } from '../../../src/client.ts';
 import type { StoreQuery } from '../../../src/model/kv/kv.ts';
 import { keyAfter, prefixRange } from '../../../src/model/kv/prefix-range.ts';
 import {
-  type DeadLetterLocation,
-  locateDeadLetter,
-  removingDeadLetter,
-  retryingDeadLetter,
-} from '../../../src/model/workloads/dead-letter-writes.ts';
-import {
   ASIDE_MARK,
-  asideName,
-  identifyDeadLetter,
   type JobName,
+  NO_QUEUES_TEXT,
   parseJobKey,
   type QueueCounts,
   recipePrefix,
@@ -29,8 +23,6 @@ import { withKv } from './kv.ts';
 
 const PAGE_KEYS = 1_000;
 const FAILED_LIMIT = 100;
-/** The number of concurrent requests. Each may carry a value of over 1 MB. */
-const REQUESTS_MAX = 8;
 /** Tables show this much of a value or an error. */
 const CELL_CHARS_MAX = 80;
 
@@ -40,7 +32,7 @@ export interface FailedFlags {
 }
 
 interface FailedChange {
-  readonly action: 'retry' | 'remove';
+  readonly action: DeadLetterChange;
   readonly ids: readonly string[];
   readonly isAll: boolean;
 }
@@ -49,8 +41,6 @@ interface StoreCalls {
   readonly kv: KvClient;
   readonly call: { readonly timeoutMs: number };
 }
-
-type ChangeOutcome = 'changed' | 'missing' | 'inUse';
 
 export async function listQueues(namespace: string | undefined, options: GlobalOptions): Promise<void> {
   const queues = await withKv(options, async (kv, call) => {
@@ -62,6 +52,7 @@ export async function listQueues(namespace: string | undefined, options: GlobalO
     [one.namespace, one.name, one.waiting, one.active, one.delayed, one.failed].map(String),
   );
   printTable([['NAMESPACE', 'QUEUE', 'WAITING', 'ACTIVE', 'DELAYED', 'FAILED'], ...rows]);
+  if (queues.length === 0) printNotice(NO_QUEUES_TEXT);
 }
 
 export async function listFailed(queue: JobName, flags: FailedFlags, options: GlobalOptions): Promise<void> {
@@ -72,10 +63,11 @@ export async function listFailed(queue: JobName, flags: FailedFlags, options: Gl
     const limit = flags.limit || FAILED_LIMIT;
     const page = await kv.range({ key, end: endOf(failed) }, { ...call, limit, keysOnly: true });
     if (page.kvs.length === 0) await noteUnknownQueue({ kv, call }, queue);
-    const letters = page.kvs.map((entry) => toDeadLetter(prefix, entry));
+    const deadLetters = deadLettersOf({ kv, call }, queue);
+    const letters = page.kvs.map((entry) => deadLetters.locate(entry));
     const last = letters.at(-1);
     // The next page starts after the last ID, so this one must have all dead letters with that ID.
-    const rest = page.more && last !== undefined ? await listAround({ kv, call }, prefix, last.id) : [];
+    const rest = page.more && last !== undefined ? await deadLetters.listAround(last.id) : [];
     const listed = [...letters, ...rest.filter(({ name }) => name > (last?.name ?? ''))];
     const read = await mapLimited(listed, async ({ id, name }) => {
       const [item, log] = await Promise.all([kv.get(failed + name, call), kv.get(`${prefix}errors/${name}`, call)]);
@@ -97,30 +89,15 @@ export async function changeFailed(queue: JobName, change: FailedChange, options
   const { action, isAll } = change;
   const hasIds = change.ids.length > 0;
   if (isAll === hasIds) throw new ExitError(EXIT_USAGE, 'specify either the IDs of dead letters, or --all');
-  const prefix = prefixOf(queue);
-  const changed: string[] = [];
-  const missing: string[] = [];
-  const inUse: string[] = [];
   const result = { retry: 'retried', remove: 'removed' }[action];
-  await withKv(options, async (kv, call) => {
-    const store = { kv, call };
-    const ids = new Set(isAll ? await listFailedIds(store, prefix) : change.ids);
-    if (ids.size === 0) await noteUnknownQueue(store, queue);
-    await mapLimited([...ids], async (id) => {
-      const letters = (await listAround(store, prefix, id)).filter((letter) => letter.id === id);
-      let isMissing = !isAll;
-      for (const letter of letters.sort((a, b) => a.failedAt - b.failedAt)) {
-        const outcome = await changeLetter(store, prefix, letter, action);
-        if (outcome === 'missing') continue;
-        isMissing = false;
-        if (outcome === 'inUse') return void inUse.push(id);
-        changed.push(id);
-      }
-      if (isMissing) missing.push(id);
+  const { changed, missing, inUse } = await withKv(options, async (kv, call) => {
+    const letters = deadLettersOf({ kv, call }, queue);
+    await letters.change(action, isAll ? undefined : change.ids).catch((error: unknown) => {
+      if (letters.changed.length > 0) printNotice(`${letters.changed.length} ${result} before the error`);
+      throw error;
     });
-  }).catch((error: unknown) => {
-    if (changed.length > 0) printNotice(`${changed.length} ${result} before the error`);
-    throw error;
+    if (isAll && letters.changed.length === 0) await noteUnknownQueue({ kv, call }, queue);
+    return letters;
   });
   if (options.json)
     printJson({ [result]: changed.sort(), missing: missing.sort(), ...(inUse.length > 0 && { inUse: inUse.sort() }) });
@@ -134,55 +111,18 @@ export async function changeFailed(queue: JobName, change: FailedChange, options
     throw new ExitError(EXIT_REFUSED, printable(`${describe(queue)} ${problems.join(', and ')}`));
 }
 
-/** Lists the range of keys that contains all dead letters with the ID. */
-async function listAround({ kv, call }: StoreCalls, prefix: string, id: string): Promise<DeadLetterLocation[]> {
-  const key = `${prefix}failed/${id}`;
-  const { kvs } = await kv.range({ key, end: endOf(key + ASIDE_MARK) }, { ...call, keysOnly: true });
-  return kvs.map((entry) => toDeadLetter(prefix, entry));
-}
-
-function toDeadLetter(prefix: string, { key, modRevision }: KeyValue): DeadLetterLocation {
-  return locateDeadLetter(Buffer.from(key).toString().slice(`${prefix}failed/`.length), modRevision);
-}
-
-async function changeLetter(
-  store: StoreCalls,
-  prefix: string,
-  letter: DeadLetterLocation,
-  action: FailedChange['action'],
-): Promise<ChangeOutcome> {
-  const isRetry = action === 'retry';
-  const item = await readDeadLetter(store, prefix, letter, { keysOnly: !isRetry });
-  if (item === undefined) return 'missing';
-  const write = isRetry ? retryingDeadLetter(prefix, item, item.value) : removingDeadLetter(prefix, item);
-  const operations = write.operations.map((one) => (one.kind === 'put' ? one : { kind: one.kind, key: one.key }));
-  if ((await store.kv.txn(write.compares, operations, [], store.call)).succeeded) return 'changed';
-  return isRetry && (await readDeadLetter(store, prefix, letter)) !== undefined ? 'inUse' : 'missing';
-}
-
-/** Returns undefined if another client has retried or removed the dead letter. It may also have set it aside. */
-async function readDeadLetter(
-  { kv, call }: StoreCalls,
-  prefix: string,
-  letter: DeadLetterLocation,
-  { keysOnly } = { keysOnly: true },
-) {
-  for (const name of new Set([letter.name, asideName(letter)])) {
-    const [item] = (await kv.range(`${prefix}failed/${name}`, { ...call, keysOnly })).kvs;
-    if (item === undefined) continue;
-    const found = { ...toDeadLetter(prefix, item), value: item.value };
-    if (found.failedAt === letter.failedAt) return found;
-  }
-  return undefined;
-}
-
-/** All IDs are listed before any item is retried, because it may fail again at once. */
-async function listFailedIds(store: StoreCalls, prefix: string): Promise<string[]> {
-  const failed = `${prefix}failed/`;
-  const ids: string[] = [];
-  for await (const key of scanKeys(store, failed, () => undefined))
-    ids.push(identifyDeadLetter(key.slice(failed.length), 0).id);
-  return ids;
+function deadLettersOf({ kv, call }: StoreCalls, queue: JobName): DeadLetters {
+  return new DeadLetters(
+    {
+      range: ({ key, rangeEnd: end, ...options }) =>
+        kv.range(end.length === 0 ? key : { key, end }, { ...call, ...options }),
+      write: async ({ compares, operations }) => {
+        const success = operations.map((one) => (one.kind === 'put' ? one : { kind: one.kind, key: one.key }));
+        return (await kv.txn(compares, success, [], call)).succeeded;
+      },
+    },
+    prefixOf(queue),
+  );
 }
 
 /** Queues are not registered anywhere, so this searches the keys. It skips the rest of each queue that it finds. */
@@ -238,17 +178,6 @@ function parseFailure(log = ''): { readonly attempts: number; readonly error: st
   } catch {
     return { attempts: 0, error: '' };
   }
-}
-
-async function mapLimited<T, Result>(inputs: readonly T[], work: (input: T) => Promise<Result>): Promise<Result[]> {
-  const results: Result[] = [];
-  for (let from = 0; from < inputs.length; from += REQUESTS_MAX) {
-    const started = inputs.slice(from, from + REQUESTS_MAX).map(work);
-    // All requests end before an error is reported, so that the report includes their changes.
-    await Promise.allSettled(started);
-    results.push(...(await Promise.all(started)));
-  }
-  return results;
 }
 
 function shorten(text: string): string {

@@ -17,7 +17,13 @@ import { NodeNames } from '../../../src/model/text/node-names.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
-import { parseIntegerKey, type ShardHash, shardIn } from '../../../src/model/shards/shard-hash.ts';
+import {
+  type KeyType,
+  parseIntegerKey,
+  parseTypedKey,
+  type ShardHash,
+  shardIn,
+} from '../../../src/model/shards/shard-hash.ts';
 
 // `funkctl shards` shows each node's shards and load, and `funkctl shards show` shows the owner of one shard.
 
@@ -114,9 +120,11 @@ export async function showShard(shard: number, count: number | undefined, option
 }
 
 /** `funkctl owner`: shows which node owns a key's shard, according to the cluster's hash. */
-export async function showOwner(key: string, keyType: 'text' | 'integer', options: GlobalOptions): Promise<void> {
+export async function showOwner(key: string, keyType: KeyType, options: GlobalOptions): Promise<void> {
   const integer = parseIntegerKey(key);
-  const hashed = keyType === 'integer' ? integer : key;
+  const hashed = parseTypedKey(key, keyType);
+  if (hashed === undefined && keyType === 'data')
+    throw usage(`--hex: "${printable(key)}" is not pairs of hexadecimal digits`);
   if (hashed === undefined) throw usage(`--integer: "${printable(key)}" is not a whole number from 0 to 2^64 - 1`);
   const [{ nodeId, map }, names] = await readMapAndNames(options);
   if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` to see why');

@@ -110,7 +110,7 @@ export const METHODS: MethodTable = {
     Range: { permission: 'known', mutates: false, console: 'own-node' },
     Put: { permission: 'known', mutates: true },
     Delete: { permission: 'known', mutates: true },
-    // The console uses a transaction to release a lock only if its holder has not changed.
+    // The console releases locks and changes dead letters in transactions. `operator-writes.ts` audits those.
     Txn: { permission: 'known', mutates: true, console: 'own-node' },
     OpenSession: { permission: 'known', mutates: true },
     CloseSession: { permission: 'known', mutates: true },

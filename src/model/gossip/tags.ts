@@ -56,6 +56,8 @@ export const TAG_REMOVED = 'fn.removed';
  * Set when an operator drains the node, and present until it is undrained or restarts. A graceful stop does not set it.
  */
 export const TAG_DRAINED = 'fn.drained';
+/** The value of {@link TAG_DRAINED} on a node that takes no shards even after an undrain. Otherwise, it is `yes`. */
+export const DRAINED_WITHOUT_SHARDS = 'no-shards';
 
 /** The node's progress in a CA rotation (io/tls/ca-rotation.ts). It is absent at other times. */
 export const TAG_CA = 'fn.authority';

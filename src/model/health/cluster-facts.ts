@@ -54,6 +54,7 @@ export interface ClusterFacts extends NodeFacts {
   /** A non-member does not track the leader, so an empty `leader` does not mean that the cluster has none. */
   readonly isNonMember?: boolean;
   readonly members: readonly MemberFacts[];
+  /** During a resize, this includes the new shards, as `unserved` does. */
   readonly shardCount: number;
   /** The number of shards whose owner is down, or has no lease or no healthy application. */
   readonly unserved: number;
@@ -89,6 +90,17 @@ export function votersOf({ members }: Pick<ClusterFacts, 'members'>): MemberFact
 export function spareVoters(facts: Pick<ClusterFacts, 'members'>): number {
   const voters = votersOf(facts);
   return Math.floor((voters.length - 1) / 2) - voters.filter((voter) => !isReplicating(voter)).length;
+}
+
+/**
+ * Like {@link spareVoters}, but for showing to people. Gossip can list all voters as alive while they have no quorum, so
+ * the result is undefined if this node has neither a leader nor evidence that the quorum is lost.
+ */
+export function toleratedFailures(facts: Pick<ClusterFacts, 'members' | 'leader' | 'waiting'>): number | undefined {
+  if (votersOf(facts).length === 0) return undefined;
+  if (facts.waiting?.reason === 'quorum') return -1;
+  const spare = spareVoters(facts);
+  return spare >= 0 && (facts.leader === '' || facts.waiting?.reason === 'leader') ? undefined : spare;
 }
 
 /** Compares the two surveyed clocks that differ the most. `odd` is the one that is further from the rest. */

@@ -187,17 +187,6 @@ export function markDispensable(
   }));
 }
 
-/** Returns the number of shards that each owner has in the active map. */
-export function shardCountsOf({ shardMap }: NodeView): [node: string, shards: number][] {
-  const { owners = [], ownerOf = [] } = shardMap ?? {};
-  const owned = owners.map(({ node }): [string, number] => [node, 0]);
-  for (let shard = 0; shard < ownerOf.length; shard++) {
-    const owner = owned[ownerOf[shard] as number];
-    if (owner !== undefined) owner[1] += 1;
-  }
-  return owned;
-}
-
 export function memberFactsOf({ id, leader, clusterId, members, configuration }: NodeView): MemberFacts[] {
   const voters = new Set<string>([...configuration.voters, ...configuration.votersOutgoing].map(nodeIdOf));
   const listed = members.map(
@@ -230,7 +219,7 @@ export function isReplicating(member: MemberFacts): boolean {
   return isRunning(member) && member.isStalled !== true && member.diskSpace !== 'full' && member.unfitReason !== 'disk';
 }
 
-export function lacksApplication(member: MemberFacts): boolean {
+export function lacksApplication(member: Partial<MemberFacts>): boolean {
   return (
     member.isApplicationAbsent === true || member.isApplicationDown === true || member.isApplicationStarting === true
   );

@@ -60,5 +60,15 @@ export function parseIntegerKey(text: string): bigint | undefined {
   return /^\d{1,20}$/.test(text) && BigInt(text) < 2n ** 64n ? BigInt(text) : undefined;
 }
 
+/** The kinds of key, under their names in `LocateKey`. */
+export type KeyType = 'text' | 'integer' | 'data';
+
+/** Parses a key that a person has typed, with bytes in hexadecimal. Returns undefined if it is not of the type. */
+export function parseTypedKey(text: string, type: KeyType): ShardKey | undefined {
+  if (type !== 'data') return type === 'text' ? text : parseIntegerKey(text);
+  if (!/^(?:[\da-f]{2})+$/i.test(text)) return undefined;
+  return Uint8Array.from(text.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+}
+
 /** The hash that maps a cluster's keys to shards. `murmur3` is the default, and `crc64` matches clusterfunk. */
 export type ShardHash = 'crc64' | 'murmur3';

@@ -65,6 +65,25 @@ export function standbysOf(map: Pick<ShardMap, 'owners' | 'standbys'>, slot: num
   return owners;
 }
 
+type OwnedShards = Pick<ShardMap, 'ownerOf'> & { readonly owners: readonly { readonly node: string }[] };
+
+const SHARD_COUNTS: WeakMap<OwnedShards, readonly number[]> = new WeakMap();
+
+/** Returns the number of shards per owner, in the order of the owners. During a resize, it counts both numberings. */
+export function shardCounts(map: OwnedShards): readonly number[] {
+  const known = SHARD_COUNTS.get(map);
+  if (known !== undefined) return known;
+  const counts = new Array<number>(map.owners.length).fill(0);
+  for (const owner of map.ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
+  SHARD_COUNTS.set(map, counts);
+  return counts;
+}
+
+/** Returns each owner's node with its {@link shardCounts}. */
+export function shardsByNode(map: OwnedShards | undefined): [node: string, shards: number][] {
+  return map?.owners.map(({ node }, at) => [node, shardCounts(map)[at] ?? 0]) ?? [];
+}
+
 /** Returns the length of a map's columns. During a resize, it covers both numberings. */
 export function slotCount(map: Pick<ShardMap, 'shardCount' | 'nextShardCount'>): number {
   return map.shardCount + (map.nextShardCount ?? 0);

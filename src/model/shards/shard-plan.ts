@@ -58,6 +58,9 @@ export interface ShardWhatIf {
   readonly change: ShardSettingsChange;
 }
 
+/** The planner's refusal of a scenario in which no node accepts shards. */
+export const NO_TAKERS = 'no node would be left to take the shards';
+
 /**
  * The reason why a shard moves:
  *

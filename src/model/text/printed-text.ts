@@ -61,12 +61,38 @@ export function shellWord(text: string): string {
 }
 
 /**
+ * Works like {@link shellWord}, for a JSON text, which has double quotes and would therefore need `$'…'`. The result is
+ * on one line, and has JSON's own escapes for the characters that are unsafe in single quotes, so dash reads it too.
+ */
+export function shellJson(json: string): string {
+  try {
+    JSON.parse(json);
+  } catch {
+    return shellWord(json);
+  }
+  const escape = (found: string): string =>
+    found.length === 1 || /["\\]$/.test(found) ? unicodeEscape(found.at(-1) as string) : found;
+  const compact = json.replace(/"((?:[^"\\]|\\.)*)"|\s+/g, (_, text?: string) =>
+    text === undefined ? '' : `"${printableJson(text.replace(/\\.|['\u2018-\u201b&|<>^]/g, escape))}"`,
+  );
+  return PLAIN_WORD.test(compact) ? compact : `'${compact}'`;
+}
+
+/** It is quoted because PowerShell drops an unquoted `--` from a script's arguments, and npm installs programs as scripts. */
+const END_OF_OPTIONS = '"--"';
+
+/**
  * Works like {@link shellWord}, for a command's last argument. A name that starts with `-` is preceded by `--`, so that
- * it is not parsed as an option. The `--` is quoted because PowerShell drops an unquoted one from a script's arguments,
- * and npm installs programs as scripts.
+ * it is not parsed as an option.
  */
 export function shellOperand(text: string): string {
-  return text.startsWith('-') ? `"--" ${shellWord(text)}` : shellWord(text);
+  return shellOperands([text]);
+}
+
+/** Works like {@link shellOperand}, for all of a command's operands. `words` are their quoted forms. */
+export function shellOperands(texts: readonly string[], words: readonly string[] = texts.map(shellWord)): string {
+  const firstDash = texts.findIndex((text) => text.startsWith('-'));
+  return words.map((word, at) => (at === firstDash ? `${END_OF_OPTIONS} ${word}` : word)).join(' ');
 }
 
 function byteEscapes(character: string): string {

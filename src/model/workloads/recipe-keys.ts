@@ -27,6 +27,9 @@ export interface QueueCounts {
   readonly failed: number;
 }
 
+/** Queues are found by their keys, and an empty queue has none. */
+export const NO_QUEUES_TEXT = 'No queue with items was found. An empty queue is not stored, so it is not listed.';
+
 /** Formats a due time, so that the keys of delayed items sort by it. */
 export function formatDue(due: number): string {
   return `${due}`.padStart(16, '0');
@@ -103,6 +106,15 @@ export interface ScheduleSummary extends JobName {
   readonly isFailing: boolean;
   readonly failedRuns: number;
   readonly lastError: string;
+}
+
+/** The store keeps this many failed runs of a schedule. */
+export const FAILED_RUNS_MAX = 100;
+const OVERDUE_MS = 60_000;
+
+/** Returns true if a run should have started long ago, either because no process is running or because one hangs. */
+export function isOverdue({ dueAt }: Pick<ScheduleSummary, 'dueAt'>, now: number): boolean {
+  return dueAt !== undefined && now - dueAt >= OVERDUE_MS;
 }
 
 export interface JobSummaries {

@@ -18,6 +18,7 @@ import type { Revision, StoreQuery } from '../../model/kv/kv.ts';
 import { keyAfter } from '../../model/kv/prefix-range.ts';
 import {
   identifyDeadLetter,
+  isOverdue,
   type JobName,
   type JobSummaries,
   type QueueSummary,
@@ -41,7 +42,6 @@ const SWEEP_PAGES_PER_POLL = 40;
 const SWEEP_REST_MS = 60_000;
 /** An idle queue has no keys, so some namespaces are remembered although they are empty. */
 const EMPTY_NAMESPACES_MAX = 100;
-const OVERDUE_MS = 60_000;
 /** A queue is stalled if items have waited this long and none is claimed. */
 const UNCLAIMED_MS = 60_000;
 /** With claimed items, the limit is higher, because a long job looks the same as one that hangs. */
@@ -211,7 +211,7 @@ export class JobMonitor {
       for (const { dueAt, isFailing } of schedules) {
         // An operator has retired the schedule, or its keys do not record a due time.
         if (dueAt === undefined) continue;
-        if (wall - dueAt >= OVERDUE_MS) report('overdueSchedules');
+        if (isOverdue({ dueAt }, wall)) report('overdueSchedules');
         if (isFailing) report('failingSchedules');
       }
       for (const queue of queues) {

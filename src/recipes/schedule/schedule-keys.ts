@@ -16,10 +16,7 @@ import {
   spanBefore,
 } from './run-record.ts';
 import { created, deleting, deletingAll, putting, reading, unchanged } from '../store/store.ts';
-import { NEVER } from '../../model/workloads/recipe-keys.ts';
-
-/** The maximum number of failed runs that are kept. Older ones are deleted. */
-const FAILED_RUNS_MAX = 100;
+import { FAILED_RUNS_MAX, NEVER } from '../../model/workloads/recipe-keys.ts';
 
 /** A scheduled run whose latest attempt did not complete. */
 export interface FailedRun {

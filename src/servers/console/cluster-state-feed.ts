@@ -4,10 +4,10 @@
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage } from './view/messages.ts';
-import type { MemberView, NodeView } from '../../model/node/node-view.ts';
+import { memberEntries, type MemberEntry } from '../../model/node/member-list.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 import type { ShardMap } from '../../model/shards/shard-map.ts';
 import { isSameMember, mapPart, memberPart, type NodeFacts, nodePart } from './cluster-state-parts.ts';
-import { type ReachabilityProbe, SilentMembers } from './silent-members.ts';
 import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 
 /**
@@ -27,8 +27,6 @@ export interface FeedOptions {
   readonly wall: () => number;
   readonly facts: () => NodeFacts;
   readonly reportFailure: ReportFailure;
-  /** Checks whether a member is reachable. The default is a TCP probe. */
-  readonly reach?: ReachabilityProbe | undefined;
 }
 
 export type Viewer = (message: string) => void;
@@ -37,7 +35,6 @@ export class ClusterStateFeed {
   readonly #options: FeedOptions;
   readonly #viewers: Set<Viewer> = new Set();
   #shown: SentState | undefined;
-  #silent: SilentMembers | undefined;
   #unsubscribe: (() => void) | undefined;
   #pulse: NodeJS.Timeout | undefined;
   #updateTimer: NodeJS.Timeout | undefined;
@@ -66,7 +63,6 @@ export class ClusterStateFeed {
   #start(): void {
     const { handle } = this.#options;
     this.#shown = new SentState();
-    this.#silent = new SilentMembers(() => this.#update(), this.#options.reach);
     this.#changesFor(this.#shown);
     this.#unsubscribe = handle.subscribe(({ kind }) => {
       if (kind === 'leaderLost' || kind === 'leaderChanged') {
@@ -83,7 +79,6 @@ export class ClusterStateFeed {
     clearTimeout(this.#updateTimer);
     this.#updateTimer = undefined;
     this.#shown = undefined;
-    this.#silent = undefined;
   }
 
   #sendChanges(why?: 'pulse'): void {
@@ -102,7 +97,7 @@ export class ClusterStateFeed {
   #changesFor(shown: SentState): Partial<ClusterStateMessage> {
     const { handle, facts } = this.#options;
     const view = handle.view();
-    return shown.changes(view, nodePart(view, facts(), this.#silent?.look(view, handle.now()) ?? []));
+    return shown.changes(view, nodePart(view, facts()));
   }
 
   #times(): Pick<ClusterStateMessage, 'now' | 'wall'> {
@@ -114,8 +109,9 @@ export class ClusterStateFeed {
 class SentState {
   #node = '';
   #map: ShardMap | undefined;
-  #members: ReadonlyMap<string, MemberView> = new Map();
-  #list: NodeView['members'] = [];
+  #members: ReadonlyMap<string, MemberEntry> = new Map();
+  /** The parts of the view that the members were derived from. */
+  #sources: readonly unknown[] = [];
 
   changes(view: NodeView, node: NodePart): Partial<ClusterStateMessage> {
     return { ...this.#nodeChange(node), ...this.#memberChanges(view), ...this.#mapChange(view) };
@@ -128,9 +124,11 @@ class SentState {
     return { node };
   }
 
-  #memberChanges({ members: list }: NodeView): Partial<ClusterStateMessage> {
-    if (list === this.#list) return {};
-    this.#list = list;
+  #memberChanges(view: NodeView): Partial<ClusterStateMessage> {
+    const sources = [view.members, view.configuration, view.leader, view.role, view.isRemoved];
+    if (sources.every((source, at) => source === this.#sources[at])) return {};
+    this.#sources = sources;
+    const list = memberEntries(view);
     const before = this.#members;
     this.#members = new Map(list.map((member) => [member.name, member]));
     const members: MemberPart[] = [];

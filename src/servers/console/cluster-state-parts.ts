@@ -1,7 +1,7 @@
 /** Pure functions that build the parts of the console's messages from a view. */
 import type { MapPart, MemberPart, NodePart, SettingsPart } from './view/messages.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
-import { type MemberId, nodeIdOf } from '../../model/ids.ts';
+import type { MemberEntry } from '../../model/node/member-list.ts';
 import type { MemberView, NodeView } from '../../model/node/node-view.ts';
 import type { ShardMap } from '../../model/shards/shard-map.ts';
 import type { ShardSettings } from '../../model/shards/shard-settings.ts';
@@ -12,10 +12,8 @@ export interface NodeFacts {
   readonly certificate: NodePart['certificate'];
 }
 
-export function nodePart(view: NodeView, { version, certificate }: NodeFacts, silent: readonly string[]): NodePart {
-  const { configuration, waiting, restartPermit: permit } = view;
-  const voters = formatNames([...configuration.voters, ...configuration.votersOutgoing]);
-  const learners = formatNames([...configuration.learners, ...configuration.learnersNext]);
+export function nodePart(view: NodeView, { version, certificate }: NodeFacts): NodePart {
+  const { waiting, restartPermit: permit } = view;
   return {
     id: view.id,
     version,
@@ -27,9 +25,6 @@ export function nodePart(view: NodeView, { version, certificate }: NodeFacts, si
     role: view.role,
     term: view.term,
     leader: view.leader ?? '',
-    voters,
-    learners: learners.filter((name) => !voters.includes(name)),
-    silent,
     holdsLease: view.holdsLease,
     isMoving: view.pendingVersion !== undefined,
     waiting: waiting === undefined ? null : { ...waiting, since: Math.round(waiting.since) },
@@ -50,41 +45,30 @@ function settingsPart({ pins, nodeWeights, shardCosts, excluded, balance }: Shar
   };
 }
 
-function formatNames(members: readonly MemberId[]): string[] {
-  return [...new Set(members.map(nodeIdOf))].sort();
-}
-
-export function memberPart({
-  name,
-  status,
-  address,
-  knownSince,
-  tags,
-  tagsComplete,
-  isRemoved,
-}: MemberView): MemberPart {
+export function memberPart({ gossip, ...entry }: MemberEntry): MemberPart {
+  if (gossip === undefined) return { ...entry, address: '', tags: {} };
   return {
-    name,
-    status,
-    address: formatEndpoint(address),
-    since: Math.round(knownSince),
-    tags: Object.fromEntries(tags),
-    ...(!tagsComplete && { tagsIncomplete: true }),
-    ...(isRemoved === true && { isRemoved }),
+    ...entry,
+    address: formatEndpoint(gossip.address),
+    since: Math.round(gossip.knownSince),
+    tags: Object.fromEntries(gossip.tags),
+    ...(!gossip.tagsComplete && { tagsIncomplete: true }),
   };
 }
 
 /** Returns whether {@link memberPart} would produce the same result for both members. */
-export function isSameMember(a: MemberView, b: MemberView): boolean {
+export function isSameMember(a: MemberEntry, b: MemberEntry): boolean {
+  const isSameEntry = a.status === b.status && a.role === b.role && a.raft === b.raft && a.isRemoved === b.isRemoved;
+  return isSameEntry && (a.gossip === b.gossip || (!!a.gossip && !!b.gossip && isSameInGossip(a.gossip, b.gossip)));
+}
+
+function isSameInGossip(a: MemberView, b: MemberView): boolean {
   return (
-    a === b ||
-    (a.status === b.status &&
-      a.isRemoved === b.isRemoved &&
-      a.tagsComplete === b.tagsComplete &&
-      a.knownSince === b.knownSince &&
-      a.address.host === b.address.host &&
-      a.address.port === b.address.port &&
-      hasSameTags(a.tags, b.tags))
+    a.tagsComplete === b.tagsComplete &&
+    a.knownSince === b.knownSince &&
+    a.address.host === b.address.host &&
+    a.address.port === b.address.port &&
+    hasSameTags(a.tags, b.tags)
   );
 }
 

@@ -22,10 +22,10 @@ import { OwnVitals, type VitalsSources } from './own-vitals.ts';
 import { type PageResponse, PageCalls } from './page-calls.ts';
 import type { PageFile, PageFiles } from './page-files.ts';
 import { ClusterStateFeed } from './cluster-state-feed.ts';
-import type { ReachabilityProbe } from './silent-members.ts';
 import { listDeadLetters, listKeys, listQueues, listSchedules } from './store-lists.ts';
 import type { ListRequest } from './store-pages.ts';
 import { pageOfEvents } from './view/events.ts';
+import { ACCESS_EVENT } from './view/messages.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import { PageProblem } from './page-problem.ts';
 
@@ -47,8 +47,6 @@ export interface ConsoleOptions extends VitalsSources {
    * allowed.
    */
   readonly ownNames?: readonly string[];
-  /** Replaces the TCP probe in simulations. */
-  readonly reach?: ReachabilityProbe;
 }
 
 const READ: AccessRequirement = { kind: 'manage', permission: 'read' };
@@ -85,7 +83,7 @@ const STORE_LISTS: Readonly<Record<string, (request: ListRequest, node: VitalsSo
   },
   '/console/queues': (request, { wall }) => listQueues(request, wall()),
   '/console/dead-letters': listDeadLetters,
-  '/console/schedules': listSchedules,
+  '/console/schedules': (request, { wall }) => listSchedules(request, wall()),
 };
 /** The paths that return data, which only the console page may read. */
 export const DATA_PATHS: readonly string[] = [
@@ -152,7 +150,6 @@ export class Console {
     this.#feed = new ClusterStateFeed({
       handle,
       wall,
-      reach: options.reach,
       reportFailure: options.reportFailure,
       facts: () => ({ version, certificate: identity === undefined ? null : certificateOf(identity, wall()) }),
     });
@@ -307,6 +304,12 @@ export class Console {
     return callerOf(this.#peerOf(request), (name) => request.headers[name]?.toString());
   }
 
+  /** Returns a text that changes whenever what the caller may do does. */
+  #grantsOf(caller: Caller): string {
+    const { rights, permissions } = this.#access.principalOf(caller);
+    return JSON.stringify([this.#access.isEnforced, rights, permissions]);
+  }
+
   #stream(request: IncomingMessage, response: ServerResponse): number {
     if (this.#streams.size >= STREAMS_MAX) return sendText(response, FULL);
     response.writeHead(200, {
@@ -321,14 +324,19 @@ export class Console {
       return 200;
     }
     const caller = this.#callerOf(request);
-    const endIfDenied = (): void => {
+    let granted = this.#grantsOf(caller);
+    const checkAccess = (): void => {
+      if (response.writableEnded) return;
       const refusal = this.#access.refusal(caller, READ);
+      const before = granted;
+      granted = this.#grantsOf(caller);
       if (refusal !== undefined && refusal.kind !== 'unready') response.end();
+      else if (granted !== before) response.write(`${ACCESS_EVENT}\n\n`);
     };
-    const forget = this.#access.onChange(endIfDenied);
+    const forget = this.#access.onChange(checkAccess);
     const leave = this.#feed.open((message) => {
       // Check on every update, because no event is emitted when a token expires.
-      if (this.#access.isEnforced) endIfDenied();
+      if (this.#access.isEnforced) checkAccess();
       // A stream that has been ended stays open until the client has read the remaining data.
       if (response.writableEnded) return;
       response.write(`data: ${message}\n\n`);

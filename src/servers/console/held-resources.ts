@@ -4,18 +4,12 @@ import type { StoreAccess } from '../../api/store-access.ts';
 import { binaryText } from '../../base/bytes.ts';
 import { type KeyValue, type LeaseId, NO_LEASE } from '../../model/kv/kv.ts';
 import { prefixRange } from '../../model/kv/prefix-range.ts';
+import { parseResourceKey, type Resource } from '../../model/workloads/lock-keys.ts';
 import { displayed, jobOf } from './store-lists.ts';
 import { type ListRequest, type ListRules, readPage, toBytes } from './store-pages.ts';
 import { callStore, readKeys } from './store-reads.ts';
 import type { ListPage } from './view/lists.ts';
-import {
-  holdStatuses,
-  parseResourceKey,
-  type ReportedResource,
-  type ReportedWaiter,
-  type Resource,
-  siblingPrefixOf,
-} from './view/lock-resources.ts';
+import { holdStatuses, type ReportedResource, type ReportedWaiter, siblingPrefixOf } from './view/lock-resources.ts';
 
 /** The maximum number of holders and waiters shown per resource. The Keys view lists all of them. */
 const WAITERS_MAX = 8;

@@ -4,11 +4,11 @@ import { type FoundJob, parseFailure, parseJob, summarizeQueue, summarizeSchedul
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { NO_LEASE } from '../../model/kv/kv.ts';
 import { prefixRange } from '../../model/kv/prefix-range.ts';
-import { identifyDeadLetter, parseJobKey } from '../../model/workloads/recipe-keys.ts';
+import { leaseText } from '../../model/workloads/lock-keys.ts';
+import { identifyDeadLetter, isOverdue, parseJobKey } from '../../model/workloads/recipe-keys.ts';
 import { countKeys, type ListRequest, type ListRules, readPage, toBytes } from './store-pages.ts';
 import { readKeys } from './store-reads.ts';
 import type { DeadLetterRow, DirectoryRow, KeyRow, ListPage, QueueRow, ScheduleRow } from './view/lists.ts';
-import { leaseText } from './view/lock-resources.ts';
 
 const DIRECTORY_BYTES_MAX = 2_048;
 
@@ -42,11 +42,12 @@ export function listQueues(request: ListRequest, now: number): Promise<ListPage<
   );
 }
 
-export function listSchedules(request: ListRequest): Promise<ListPage<ScheduleRow>> {
+export function listSchedules(request: ListRequest, now: number): Promise<ListPage<ScheduleRow>> {
   return readPage(request, jobRules('schedule', request), async ({ kv }) => {
     const job = parseJob(kv) as FoundJob;
     const { dueAt, ...summary } = await summarizeSchedule((query) => readKeys(request.store, query), job, true);
-    return { ...summary, nextRunAt: Number.isFinite(dueAt) ? dueAt : undefined, failedPrefix: job.failedPrefix };
+    const nextRunAt = Number.isFinite(dueAt) ? dueAt : undefined;
+    return { ...summary, nextRunAt, isOverdue: isOverdue({ dueAt }, now), failedPrefix: job.failedPrefix };
   });
 }
 
@@ -61,7 +62,8 @@ export function listDeadLetters(request: ListRequest): Promise<ListPage<DeadLett
     const query = { key: logKey, rangeEnd: EMPTY_BYTES, limit: 0, keysOnly: false, countOnly: false };
     const [log] = (await readKeys(store, query)).kvs;
     const keyBase64 = toBytes(key).toString('base64');
-    return { id: displayed(idOf(key)), keyBase64, modRevision, ...parseFailure(log?.value ?? EMPTY_BYTES) };
+    const ids = { id: displayed(idOf(key)), exactId: toBytes(idOf(key)).toString() };
+    return { ...ids, keyBase64, modRevision, ...parseFailure(log?.value ?? EMPTY_BYTES) };
   });
 }
 

@@ -8,15 +8,17 @@ import type { Caller } from '../../model/security/access.ts';
 import { isLargeResult, type ListDelivery } from '../../model/kv/item-list.ts';
 import { type KvRequest, mapSessions } from '../../model/kv/kv.ts';
 import { KV_SERVICE } from '../../api/management/protos.ts';
+import { sendRecorded } from './operator-writes.ts';
 import type { HandlerContext } from './rpc.ts';
 import { createHmac } from 'node:crypto';
 import { KV_BATCH_ITEMS_MAX } from '../../wire/kv/limits.ts';
 
-type Context = Pick<HandlerContext, 'handle' | 'access'> & Partial<Pick<HandlerContext, 'issuer'>>;
+type Context = Pick<HandlerContext, 'handle' | 'access'> & Partial<Pick<HandlerContext, 'issuer' | 'history'>>;
 
 type KvOptions = Parameters<NodeHandle['kv']>[1] & {
   /** If this is set, the caller must release the lists of a large result. */
   readonly delivery?: ListDelivery | undefined;
+  readonly isFromConsole?: boolean;
 };
 
 /**
@@ -27,22 +29,26 @@ const openedAt: WeakMap<NodeHandle, number> = new WeakMap();
 
 /** Works like the handle's `kv` method, but can also reject with the errors in `access-errors.ts`. */
 export function callKv(context: Context, caller: Caller, request: KvRequest, options: KvOptions): Promise<KvDone> {
-  const { handle, access } = context;
-  return needsChecks(access, caller)
+  return needsChecks(context.access, caller)
     ? callChecked(context, caller, request, options)
-    : callNode(handle, request, options);
+    : callNode(context, caller, request, options);
 }
 
-function callNode(handle: NodeHandle, request: KvRequest, { delivery, ...options }: KvOptions): Promise<KvDone> {
-  return handle.sendKv(request, request.kind === 'read' ? { ...options, delivery } : options);
-}
-
-async function callChecked(
-  { handle, access, issuer }: Context,
+function callNode(
+  context: Context,
   caller: Caller,
   request: KvRequest,
-  options: KvOptions,
+  { delivery, isFromConsole = false, ...options }: KvOptions,
 ): Promise<KvDone> {
+  const { handle } = context;
+  if (request.kind !== 'mutate')
+    return handle.sendKv(request, request.kind === 'read' ? { ...options, delivery } : options);
+  const write = { caller, method: `${KV_SERVICE}/${methodOf(request)}`, mutation: request.mutation, isFromConsole };
+  return sendRecorded(context, write, () => handle.sendKv(request, options));
+}
+
+async function callChecked(context: Context, caller: Caller, request: KvRequest, options: KvOptions): Promise<KvDone> {
+  const { handle, access, issuer } = context;
   const owner = (): SessionOwner => {
     const { user, node = 'nobody' } = access.principalOf(caller);
     const logIndex = Math.max(handle.view().appliedIndex, openedAt.get(handle) ?? 0);
@@ -59,7 +65,7 @@ async function callChecked(
     throw toAccessError(refusal);
   }
   // At this point the caller has been authenticated, even if it used a password.
-  const done = await callNode(handle, hasSession ? withOwnSession(request, owner()) : request, options);
+  const done = await callNode(context, caller, hasSession ? withOwnSession(request, owner()) : request, options);
   // Check again, because a permission may have been revoked before the read started, and this node may have learned
   // about it only now. Also, a request that reuses another request's session and sequence number receives that
   // request's stored reply. A large reply is never stored.

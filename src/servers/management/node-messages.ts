@@ -9,18 +9,18 @@ import type { Status } from '../../gen/funk/v1/Status.ts';
 import type { Waiting as WaitingMessage } from '../../gen/funk/v1/Waiting.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { isReplicating, memberFactsOf } from '../../model/health/member-facts.ts';
-import type { NodeRole } from '../../model/node/node-state.ts';
+import { memberEntries, type MemberEntry, memberEntry, raftStates } from '../../model/node/member-list.ts';
 import type { MemberView, NodeView, Waiting } from '../../model/node/node-view.ts';
 import type { RestartPermit } from '../../model/cluster/restart-permit.ts';
 import { hashOf } from '../../model/shards/shard-hash.ts';
-import { NO_STANDBY, type ShardMap } from '../../model/shards/shard-map.ts';
-import { TAG_DRAINED, TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_ROLE } from '../../model/gossip/tags.ts';
+import { NO_STANDBY, shardCounts, type ShardMap } from '../../model/shards/shard-map.ts';
+import { TAG_DRAINED, TAG_EP_MANAGEMENT } from '../../model/gossip/tags.ts';
 import type { TimingView } from '../../model/cluster/timing.ts';
 import type { ClusterTiming } from '../../gen/funk/v1/ClusterTiming.ts';
-import { aliveCount, raftStates, shardCounts } from './clusterfunk-messages.ts';
+import { aliveCount } from './clusterfunk-messages.ts';
 import { presentedClusterId } from '../../model/cluster/stopped-cluster.ts';
 import { encodeMap } from '../../wire/sharding/map-image.ts';
-import { endpointOf } from './endpoint-directory.ts';
+import { endpointOf } from '../../model/gossip/endpoint-directory.ts';
 
 const NEVER = -1;
 
@@ -86,41 +86,31 @@ function votersDown(view: NodeView): number {
 
 /** Returns all gossip and Raft members, sorted by name. */
 export function memberMessages(view: NodeView, now: number): readonly Member[] {
-  const known = new Set<string>(view.members.map((member) => member.name));
-  const raft = raftStates(view.configuration);
-  const forgotten = [...raft].filter(([node]) => !known.has(node));
-  const members = [
-    ...view.members.map((member) => memberMessage(view, member, now)),
-    ...forgotten.map(([node, raftState]) => ({
-      name: node,
-      role: node === view.leader ? 'Leader' : raftState === 'Voter' ? 'Follower' : 'NonVoter',
-      kind: 'voter',
-      serfState: '',
-      raftState,
-      heardMsAgo: NEVER,
-      ageMs: 0,
-    })),
-  ];
-  return members.sort((a, b) => (a.name < b.name ? -1 : 1));
+  return memberEntries(view).map((entry) => entryMessage(view, entry, now));
 }
 
 export function memberMessage(view: NodeView, member: MemberView, now: number): Member & { readonly name: string } {
-  const isSelf = member.name === view.id;
+  return entryMessage(view, memberEntry(view, member), now);
+}
+
+function entryMessage(view: NodeView, entry: MemberEntry, now: number): Member & { readonly name: string } {
+  const { name, role, kind, status: serfState, raft: raftState, isRemoved, gossip: member } = entry;
+  if (member === undefined) return { name, role, kind, serfState, raftState, heardMsAgo: NEVER, ageMs: 0 };
   return {
-    name: member.name,
-    role: isSelf ? view.role : roleOf(member, view),
-    kind: member.tags.get(TAG_ROLE) ?? '',
-    serfState: member.status,
-    raftState: member.raft,
+    name,
+    role,
+    kind,
+    serfState,
+    raftState,
     address: formatEndpoint(member.address),
     memberId: member.memberId ?? '',
     ageMs: age(now, member.knownSince),
     // This node is serving the request, so it is alive.
-    heardMsAgo: isSelf ? 0 : member.lastHeard === undefined ? NEVER : age(now, member.lastHeard),
-    tags: [...member.tags].map(([name, value]) => ({ name, value })),
+    heardMsAgo: name === view.id ? 0 : member.lastHeard === undefined ? NEVER : age(now, member.lastHeard),
+    tags: [...member.tags].map(([tag, value]) => ({ name: tag, value })),
     managementAddress: endpointOf(member, TAG_EP_MANAGEMENT),
     tagsIncomplete: !member.tagsComplete,
-    isRemoved: (isSelf ? view : member).isRemoved === true,
+    isRemoved,
     isDrained: isDrained(member),
   };
 }
@@ -181,20 +171,6 @@ function waitingMessage(waiting: Waiting, now: number): WaitingMessage {
     advice: waiting.advice,
     remedy: waiting.remedy ?? '',
   };
-}
-
-/** Derives another member's role from its tags and the Raft configuration. */
-function roleOf(member: MemberView, { leader, configuration }: NodeView): NodeRole {
-  if (member.name === leader) return 'Leader';
-  if (member.raft === 'Voter') return 'Follower';
-  if (member.raft !== '') return 'NonVoter';
-  const kind = member.tags.get(TAG_ROLE);
-  if (kind === 'non-member') return 'NonMember';
-  if (kind === 'voter' && leader === undefined && configuration.voters.length === 0) return 'Unknown';
-  // A node with the voter role that is not in the Raft configuration follows the log without voting. clusterfunk nodes
-  // do not have a role tag, so they are recognized by their Raft endpoint.
-  if (kind === 'voter' || kind === 'non-voter' || member.tags.has(TAG_EP_RAFT)) return 'NonVoter';
-  return 'NonMember';
 }
 
 /** Returns the elapsed time in whole milliseconds, which is never negative. */

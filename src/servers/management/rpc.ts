@@ -338,7 +338,7 @@ function isCommand(method: string): boolean {
   return policy?.mutates === true && (policy.permission === 'operate' || policy.permission === 'admin');
 }
 
-function callerName(access: AccessControl, caller: Caller): string {
+export function callerName(access: AccessControl, caller: Caller): string {
   const { user, node } = access.principalOf(caller);
   return user ?? node ?? caller.address;
 }

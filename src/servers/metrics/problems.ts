@@ -1,7 +1,8 @@
 /** Turns the conditions that the health rules find into the samples that the alerts select. */
 import type { ClusterFacts } from '../../model/health/cluster-facts.ts';
 import { type Condition, subjectsOf } from '../../model/health/finding.ts';
-import { countUnserved, markDispensable, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
+import { countUnserved, markDispensable, memberFactsOf } from '../../model/health/member-facts.ts';
+import { shardsByNode, slotCount } from '../../model/shards/shard-map.ts';
 import { GRADE_OF, PROBLEMS } from '../../model/health/problems.ts';
 import { TAG_YIELDS } from '../../model/gossip/tags.ts';
 import { NodeNames } from '../../model/text/node-names.ts';
@@ -14,7 +15,7 @@ type ProblemSample = readonly [problem: string, severity: string, scope: string,
 
 export function clusterFactsOf({ view, stats, nowMs, certificate }: Reading): ClusterFacts {
   const { id, leader = '', waiting } = view;
-  const owned = shardCountsOf(view);
+  const owned = shardsByNode(view.shardMap);
   // In a large cluster, a non-voter does not report a lost lease in gossip.
   const lacksLease = view.role === 'NonVoter' && leader !== '' && !view.holdsLease && stats.sharding.shardsOwned > 0;
   const known = memberFactsOf(view).map((one) => (lacksLease && one.name === id ? { ...one, lacksLease } : one));
@@ -27,7 +28,7 @@ export function clusterFactsOf({ view, stats, nowMs, certificate }: Reading): Cl
     leader,
     isNonMember: view.role === 'NonMember',
     members,
-    shardCount: view.shardMap?.shardCount ?? 0,
+    shardCount: view.shardMap === undefined ? 0 : slotCount(view.shardMap),
     unserved: countUnserved(members, owned),
     isMoving: view.pendingVersion !== undefined,
     waiting: waiting && { ...waiting, forMs: nowMs - waiting.since },

@@ -4,7 +4,8 @@
  */
 import { endpointTag } from '../../model/node/cluster-source.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
-import { markDispensable, type MemberFacts, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
+import { markDispensable, type MemberFacts, memberFactsOf } from '../../model/health/member-facts.ts';
+import { shardsByNode } from '../../model/shards/shard-map.ts';
 import type { MemberStatus } from '../../model/gossip/member.ts';
 import type { MemberView, NodeView } from '../../model/node/node-view.ts';
 import { ownHttpAddress, TAG_EP_METRICS, TAG_OWN_HTTP, TAG_ROLE } from '../../model/gossip/tags.ts';
@@ -81,7 +82,7 @@ export function labelDispensable(targets: readonly ScrapeTarget[], view: NodeVie
   );
   // Until a restarted node has rejoined its cluster, it does not know which of these are running.
   const all = view.leader === undefined && view.kind !== 'non-member' ? members : [...members, ...remembered];
-  const marked = markDispensable(all, shardCountsOf(view), view.leader ?? '');
+  const marked = markDispensable(all, shardsByNode(view.shardMap), view.leader ?? '');
   const dispensable = new Set(marked.flatMap(({ name, isDispensable }) => (isDispensable ? [name] : [])));
   return targets.map((target) =>
     dispensable.has(target.labels['node'] ?? '')

@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import { coordination } from '../../../src/recipes.ts';
 import { skipWithout } from '../../peers/peer.ts';
 import { until } from '../../support/until.ts';
-import { accessibilityFaults, startChromium } from './support/chromium.ts';
+import { accessibilityFaults, confirm, perform, startChromium } from './support/chromium.ts';
 import { E2E_TIMEOUT_MS, freshClusterName, Scratch } from '../support/node-process.ts';
 
 it('reports the backlog, the dead letters and the last errors', { skip: skipWithout('chromium') }, async (t) => {
@@ -46,6 +46,32 @@ it('reports the backlog, the dead letters and the last errors', { skip: skipWith
   await page.getByRole('button', { name: /^Show the value/ }).click();
   await page.locator('pre:text-is("x")').waitFor();
   assert.deepEqual(await accessibilityFaults(page), []);
+  await perform(page, 'Retry');
+  await page.getByText('0 dead letters').waitFor();
+  assert.deepEqual(await queue.counts(), { waiting: 6_001, active: 1, delayed: 2, failed: 0 });
+
+  const other = shared.queue('sms', options);
+  const bytes = Uint8Array.of(0, 255, 128);
+  for (const id of ['é/\n1', 'b', 'c']) {
+    await other.put(bytes, { id });
+    await (await other.take()).fail(new Error('no signal'));
+  }
+  await other.put('newer', { id: 'c' });
+  await page.goto(`${url}/#/queues?namespace=shop&queue=sms`);
+  await page.locator('tr:has(th:has(:text-is("b"))) button:text-is("Remove…")').click();
+  await page.getByLabel('to confirm').fill('sms');
+  await confirm(page, 'Remove');
+  await perform(page, 'Retry all', 'Done, but 1 could not be retried, because an unfinished item has the same ID');
+  assert.deepEqual(
+    (await other.failed()).map(({ id }) => id),
+    ['c'],
+  );
+  await (await other.take()).done();
+  await using retried = await other.take();
+  assert.deepEqual([retried.id, [...retried.value]], ['é/\n1', [...bytes]]);
+
+  await page.goto(`${url}/#/queues?under=empty/`);
+  await page.getByText('An empty queue is not stored').waitFor();
   await page.getByRole('link', { name: 'Schedules', exact: true }).click();
   await page.getByRole('row', { name: /^report in shop .* no paper$/ }).waitFor();
   await page.getByRole('row', { name: /^yearly in shop never \w+, March 1(, \d+)?, 05:00:00 0 none$/ }).waitFor();

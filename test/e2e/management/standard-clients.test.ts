@@ -1,15 +1,16 @@
 /** Uses a node's HTTP ports with Java, curl, nginx and Chromium, each with its default settings. */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { peerOrSkip, programPath, runProgram, skipWithout } from '../../peers/peer.ts';
+import { peerOrSkip, runProgram, skipWithout } from '../../peers/peer.ts';
 import { freePort } from '../../support/ports.ts';
 import { SpawnedProcess } from '../../support/spawned-process.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 import { openWindow, type Tab } from './support/chromium-tabs.ts';
 import { startChromium } from './support/chromium.ts';
+import { guideLocation, startNginx } from './support/nginx.ts';
 import { BUILD, logs } from '../support/lan.ts';
 
 const PAGES = ['/readyz', '/healthz', '/metrics', '/sd', '/status.json'];
@@ -92,21 +93,9 @@ describe('standard clients', () => {
   it("the console names the setting that nginx needs, and works with the guide's", {
     skip: skipWithout('chromium') || skipWithout('nginx'),
   }, async (t) => {
-    const guide = /```nginx\n(.*?)```/s.exec(readFileSync(join(BUILD.root, 'docs/guides/console.md'), 'utf8'))?.[1];
     const [plain, configured] = [await freePort(), await freePort()];
-    const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${kind};`);
-    const config = `daemon off; master_process off; pid pid; events {} http { access_log off; ${temporary.join(' ')}
-      server { listen 127.0.0.1:${plain}; location / { proxy_pass ${http}; } }
-      server { listen 127.0.0.1:${configured}; ${guide?.replace('http://127.0.0.1:7950', http) ?? ''} } }`;
-    writeFileSync(join(directory, 'nginx.conf'), config);
-    await using _nginx = new SpawnedProcess(programPath('nginx') as string, [
-      '-p',
-      directory,
-      '-e',
-      'stderr',
-      '-c',
-      'nginx.conf',
-    ]);
+    await using _nginx = startNginx(`server { listen 127.0.0.1:${plain}; location / { proxy_pass ${http}; } }
+      server { listen 127.0.0.1:${configured}; ${guideLocation(http)} }`);
     await until('nginx listens', () =>
       fetch(`http://127.0.0.1:${plain}/readyz`).then(
         ({ ok }) => ok,

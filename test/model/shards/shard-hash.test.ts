@@ -20,10 +20,14 @@ describe("a cluster's hash", () => {
     for (const shardHash of ['crc64', 'murmur3'] as const) {
       const map = { shardCount: 256, shardHash };
       const [text, integer] = ['12345', 12_345].map((key) => expectedShard(shardHash, key, 256));
-      assert.deepEqual(lookUpKey(map, '12345', false), { shard: text, note: `${shardHash}, text key` });
-      assert.deepEqual(lookUpKey(map, '12345', true), { shard: integer, note: `${shardHash}, integer key` });
-      assert.equal(lookUpKey(map, '#42', true).shard, 42);
-      for (const bad of ['-1', 'a', '1.5', `${2n ** 64n}`]) assert.equal(lookUpKey(map, bad, true).shard, undefined);
+      assert.deepEqual(lookUpKey(map, '12345', 'text'), { shard: text, note: `${shardHash}, text key` });
+      assert.deepEqual(lookUpKey(map, '12345', 'integer'), { shard: integer, note: `${shardHash}, integer key` });
+      assert.equal(lookUpKey(map, '42', 'shard').shard, 42);
+      assert.equal(lookUpKey(map, '#42', 'text').shard, expectedShard(shardHash, '#42', 256));
+      assert.equal(lookUpKey(map, '00fF2a', 'data').shard, expectedShard(shardHash, Uint8Array.of(0, 255, 42), 256));
+      for (const bad of ['0', 'zz', '0x2a']) assert.equal(lookUpKey(map, bad, 'data').shard, undefined);
+      for (const bad of ['-1', 'a', '1.5', `${2n ** 64n}`])
+        assert.equal(lookUpKey(map, bad, 'integer').shard, undefined);
     }
   });
 });

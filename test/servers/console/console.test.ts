@@ -62,7 +62,6 @@ describe('the console on the HTTP port', () => {
       access,
       callManagement: management,
       storeFor: () => new FakeAuthStore(),
-      reach: () => Promise.resolve(true),
       ownNames: ['ops.example.com'],
     });
     const endpoint = { host: '127.0.0.1', port: 0 };

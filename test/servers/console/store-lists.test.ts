@@ -7,7 +7,7 @@ import { asideName } from '../../../src/model/workloads/recipe-keys.ts';
 import { listHeldResources } from '../../../src/servers/console/held-resources.ts';
 import { listDeadLetters, listKeys, listQueues, listSchedules } from '../../../src/servers/console/store-lists.ts';
 import { type ListRequest, toBytes } from '../../../src/servers/console/store-pages.ts';
-import { type ListPage, positionText } from '../../../src/servers/console/view/lists.ts';
+import { failedRunsText, type ListPage, positionText } from '../../../src/servers/console/view/lists.ts';
 import { AUTH_ERRORS } from '../../../src/wire/kv/auth-errors.ts';
 import { resultLimitText } from '../../../src/wire/kv/store-errors.ts';
 import { FakeAuthStore } from '../management/fake-auth-store.ts';
@@ -195,8 +195,25 @@ describe('the lists of jobs', () => {
   });
 
   it('have all schedules, with their next run', async () => {
-    const { rows } = await allPages(listSchedules, requestFor([...jobs, ['s/.schedule/z/next', 'never']]));
+    const { rows } = await allPages(
+      (page) => listSchedules(page, 0),
+      requestFor([...jobs, ['s/.schedule/z/next', 'never']]),
+    );
     assert.deepEqual([rows.length, rows[0]?.nextRunAt, rows[120]?.nextRunAt], [121, Date.parse(next), undefined]);
+  });
+
+  it('call a schedule overdue when the health check does, even while its previous run hangs', async () => {
+    const request = requestFor([
+      ['s/.schedule/r/next', next],
+      ['s/.schedule/r/running', 'holder'],
+    ]);
+    const isOverdueAfter = async (ms: number) =>
+      (await listSchedules(request, Date.parse(next) + ms)).rows[0]?.isOverdue;
+    assert.deepEqual([await isOverdueAfter(59_000), await isOverdueAfter(60_000)], [false, true]);
+  });
+
+  it('do not present the limit on stored failed runs as their number', () => {
+    assert.deepEqual([99, 100].map(failedRunsText), ['99', '100 or more']);
   });
 
   it('have all dead letters, with their ID and error', async () => {

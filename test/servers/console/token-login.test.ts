@@ -61,7 +61,6 @@ async function serve(t: TestContext, users: Users, options: Partial<UserAccessOp
     files: new PageFiles(),
     version: '1.2.3',
     storeFor: () => new FakeAuthStore(),
-    reach: () => Promise.resolve(true),
     callManagement: (call) => {
       calls.push(call);
       return Promise.resolve({ kind: 'done', response: {} });

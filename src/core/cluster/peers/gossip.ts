@@ -6,7 +6,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
 import type { GossipRequest } from '../../../model/gossip/gossip-request.ts';
 import type { RequestId } from '../../../model/ids.ts';
-import { ESSENTIAL_TAGS, TAG_DRAINED, TAG_REMOVED } from '../../../model/gossip/tags.ts';
+import { ESSENTIAL_TAGS, DRAINED_WITHOUT_SHARDS, TAG_DRAINED, TAG_REMOVED } from '../../../model/gossip/tags.ts';
 import type { SerfEffect, SerfEvent, SerfInput, SerfOutcome } from '../../serf/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import { drop, notify, refusal, reply, warn } from '../effects.ts';
@@ -117,7 +117,8 @@ export class Gossip {
    * and other nodes need the tag to report why the map changed.
    */
   publishDrained(isDrained: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.publishUrgently(new Map([[TAG_DRAINED, isDrained ? 'yes' : undefined]]), now, effects);
+    const value = this.#context.config.ownsShards ? 'yes' : DRAINED_WITHOUT_SHARDS;
+    this.publishUrgently(new Map([[TAG_DRAINED, isDrained ? value : undefined]]), now, effects);
   }
 
   /** Like {@link changeTags}, but also sends the tags to all members directly. */

@@ -4,7 +4,7 @@
  */
 import type { Boot, NodeId } from '../../../model/ids.ts';
 import { endsResize, layoutOf, type Owner } from '../../../model/shards/shard-map.ts';
-import type { ShardPlanReport, ShardWhatIf } from '../../../model/shards/shard-plan.ts';
+import { NO_TAKERS, type ShardPlanReport, type ShardWhatIf } from '../../../model/shards/shard-plan.ts';
 import type { ShardSettings } from '../../../model/shards/shard-settings.ts';
 import { rebindsTasks, type TaskTable } from '../../../model/workloads/task-table.ts';
 import type { ShardingConfig } from '../config.ts';
@@ -169,7 +169,7 @@ export class MapPlanner {
     });
     const balancer = settings.balance === 'load' ? this.balancer : undefined;
     const report = yield* explainPlan({ active, request: balancer?.guide(assumed) ?? assumed });
-    return report ?? { problem: 'no node would be left to take the shards' };
+    return report ?? { problem: NO_TAKERS };
   }
 
   *#plan(

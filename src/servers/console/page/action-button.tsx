@@ -2,15 +2,19 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ManagementPermission } from '../../../model/security/access.ts';
-import type { Action } from '../view/action.ts';
+import { NO_TAKERS } from '../../../model/shards/shard-plan.ts';
+import { type Action, performAction } from '../view/action.ts';
 import { countText } from '../view/times.ts';
-import { usePolled } from './use-polled.ts';
+import { type PolledResult, usePolled } from './use-polled.ts';
 import { callNode, NoResponseError } from './calls.ts';
 import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
 import { LoadState } from './load-state.tsx';
 
 /** This is a little longer than the node waits for the slowest action, which is a drain. */
 const ACTION_TIMEOUT_MS = 310_000;
+
+/** A longer command may have to be scrolled, so it can be focused. */
+const SHORT_COMMAND_MAX = 200;
 
 /** Returns true if the user has the permission and is viewing the live state rather than a past one. */
 export function useHasPermission(permission: ManagementPermission): boolean {
@@ -47,7 +51,8 @@ export function ActionCell({ action }: { readonly action: Action | undefined }):
 }
 
 type Progress =
-  | { readonly kind: 'confirming' | 'working' | 'done' | 'unknown'; readonly note?: string }
+  | { readonly kind: 'confirming' | 'working' | 'unknown' }
+  | { readonly kind: 'done'; readonly text: string }
   | { readonly kind: 'failed'; readonly problem: string };
 
 /**
@@ -66,27 +71,27 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   const closer = useRef<HTMLButtonElement>(null);
   const labels = useNodeLabels();
   const { clusterState } = usePageState();
-  const outlook = clusterState && action.outlook?.(clusterState);
   const isPaused = clusterState !== undefined && clusterState.node.pauses.length > 0;
   const [typed, setTyped] = useState('');
   const [progress, setProgress] = useState<Progress>({ kind: 'confirming' });
+  const plan = usePlan(action.plan, progress.kind === 'confirming');
+  const withoutTakers = plan.problem?.includes(NO_TAKERS) ? action.withoutTakers : undefined;
+  const outlook = withoutTakers ?? (clusterState && action.outlook?.(clusterState));
   useEffect(() => dialog.current?.showModal(), []);
   const perform = (): void => {
     // Move the focus, because the pressed button is about to disappear.
     closer.current?.focus();
     setProgress({ kind: 'working' });
-    const call = callNode<{ readonly succeeded?: boolean; readonly note?: string }>(action.method, action.request, {
-      signal: AbortSignal.timeout(ACTION_TIMEOUT_MS),
-    });
-    call
-      .finally(() => store.notePerformed())
+    const signal = AbortSignal.timeout(ACTION_TIMEOUT_MS);
+    performAction(action, (method, request) => callNode(method, request, { signal }))
+      .finally(() => store.refresh())
       .then(
-        ({ succeeded, note = '' }) => {
+        ({ succeeded, note, warnings }) => {
           action.onDone?.();
           setProgress(
             succeeded === false && action.unlessSucceeded !== undefined
               ? { kind: 'failed', problem: action.unlessSucceeded }
-              : { kind: 'done', note },
+              : { kind: 'done', text: [note ? `Done, but ${note}.` : 'Done.', ...(warnings ?? [])].join(' ') },
           );
         },
         (error: Error) =>
@@ -100,15 +105,16 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   return (
     <dialog ref={dialog} onClose={onClose} aria-labelledby="action">
       <h2 id="action">{action.name}</h2>
-      <p>{labels.inText(action.text)}</p>
+      {progress.kind === 'confirming' && withoutTakers === undefined && <p>{labels.inText(action.text)}</p>}
       {outlook !== undefined && progress.kind === 'confirming' && (
         <p class={`outlook ${outlook.severity}`}>{labels.inText(outlook.text)}</p>
       )}
-      {action.plan !== undefined && isOffered && (
-        <Plan request={action.plan} empties={action.empties} isPaused={isPaused} />
+      {action.plan !== undefined && isOffered && withoutTakers === undefined && (
+        <Plan polled={plan} empties={action.empties} isPaused={isPaused} />
       )}
       <p class="same">
-        Equivalent command: <code>{action.command}</code>
+        Equivalent command:{' '}
+        <code tabIndex={action.command.length > SHORT_COMMAND_MAX ? 0 : undefined}>{action.command}</code>
       </p>
       {action.typed !== undefined && isOffered && (
         <label class="typed">
@@ -123,7 +129,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
       )}
       <p role="status" class={progress.kind}>
         {progress.kind === 'working' && 'In progress…'}
-        {progress.kind === 'done' && (progress.note ? `Done, but ${progress.note}.` : 'Done.')}
+        {progress.kind === 'done' && progress.text}
         {progress.kind === 'unknown' && 'The node did not respond, so the action may or may not have taken effect.'}
         {progress.kind === 'failed' && `The action failed: ${progress.problem}`}
       </p>
@@ -155,17 +161,20 @@ interface PlanResponse {
 /** The plan is refreshed at this interval, because the cluster may change while the user decides. */
 const PLAN_MS = 4_000;
 
+function usePlan(request: object | undefined, isConfirming: boolean): PolledResult<PlanResponse | undefined> {
+  const wanted = isConfirming ? request : undefined;
+  const read = async (signal: AbortSignal): Promise<PlanResponse | undefined> =>
+    wanted && (await callNode<PlanResponse>('funk.v1.Node/PlanShards', wanted, { signal }));
+  return usePolled(read, { subject: String(isConfirming), everyMs: wanted === undefined ? 0 : PLAN_MS });
+}
+
 interface PlanProps {
-  readonly request: object;
+  readonly polled: PolledResult<PlanResponse | undefined>;
   readonly empties: Action['empties'];
   readonly isPaused: boolean;
 }
 
-function Plan({ request, empties, isPaused }: PlanProps): JSX.Element {
-  const polled = usePolled((signal) => callNode<PlanResponse>('funk.v1.Node/PlanShards', request, { signal }), {
-    subject: JSON.stringify(request),
-    everyMs: PLAN_MS,
-  });
+function Plan({ polled, empties, isPaused }: PlanProps): JSX.Element {
   if (polled.response === undefined && polled.problem === undefined) return <p class="quiet">Loading the preview…</p>;
   const urgent = polled.response?.nodes.find(({ nodeId }) => nodeId === empties)?.before ?? 0;
   return (

@@ -2,12 +2,13 @@
 import type { JSX } from 'preact';
 import { formatDuration } from '../../../model/text/durations.ts';
 import type { Finding } from '../../../model/health/finding.ts';
+import { otherConsoles } from '../view/other-consoles.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { clockText } from '../view/times.ts';
 import { Advice } from './finding.tsx';
 import { useNodeLabels, usePageState, usePageContext, useElapsedSince } from './hooks.ts';
 import { NodeLink } from './node-name.tsx';
-import { type PageState, otherConsoleNodes } from './store.ts';
+import type { PageState } from './store.ts';
 
 const INDICATORS = {
   old: 'Disconnected',
@@ -74,7 +75,7 @@ export function LinkState(): JSX.Element | null {
       </div>
     );
   if (broken !== undefined) {
-    const others = otherConsoleNodes(clusterState);
+    const others = clusterState === undefined ? [] : otherConsoles(clusterState);
     return (
       <div class="strip old" role="alert">
         <b>Not connected: {broken.reason}.</b>
@@ -84,8 +85,8 @@ export function LinkState(): JSX.Element | null {
           <span>
             {' '}
             Switch to another node:{' '}
-            {others.slice(0, 4).map(({ name, url }) => (
-              <a key={name} href={`${url}/${location.hash}`}>
+            {others.slice(0, 4).map(({ name, origin }) => (
+              <a key={name} href={store.urlOn(origin)}>
                 {labels.of(name)}
               </a>
             ))}

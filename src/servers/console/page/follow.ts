@@ -1,5 +1,6 @@
 /** Reads a node's change stream. After a disconnect, it reports the cause and reconnects. */
-import type { ClusterStateMessage } from '../view/messages.ts';
+import { ACCESS_EVENT, type ClusterStateMessage } from '../view/messages.ts';
+import { isProxyError, NO_RESPONSE } from './calls.ts';
 
 /** The stream is considered broken if no data arrives for this long. The node sends a message every two seconds. */
 const SILENCE_MS_MAX = 6_000;
@@ -9,6 +10,8 @@ const FIRST_RECONNECT_MS = 100;
 
 export interface Follower {
   onMessage(message: ClusterStateMessage): void;
+  /** Called when the user's permissions or roles have changed. */
+  onAccessChange?(): void;
   /** Called when the stream ends. `isRefused` is true if the node responded but denied access to the cluster. */
   onBreak(reason: string, how: { readonly isRefused: boolean; readonly needsLogin: boolean }): void;
 }
@@ -55,6 +58,7 @@ async function readOnce(follower: Follower, signal: AbortSignal): Promise<Discon
   let watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
   try {
     const response = await fetch('console/stream', { signal: aborter.signal, cache: 'no-store' });
+    if (isProxyError(response.status)) return { text: NO_RESPONSE, isRefused: false, hadChanges };
     if (!response.ok || response.body === null) {
       const needsLogin = response.status === 401 || response.status === 403;
       return { text: (await response.text()).trim(), isRefused: response.status < 500, needsLogin, hadChanges };
@@ -71,25 +75,21 @@ async function readOnce(follower: Follower, signal: AbortSignal): Promise<Discon
       unread = parts.pop() ?? '';
       for (const part of parts)
         if (part.startsWith('data: ')) follower.onMessage(JSON.parse(part.slice(6)) as ClusterStateMessage);
+        else if (part === ACCESS_EVENT) follower.onAccessChange?.();
     }
   } catch {
     // Browsers do not reveal the cause of a network error.
-    return { text: 'the node is not responding', isRefused: false, hadChanges };
+    return { text: NO_RESPONSE, isRefused: false, hadChanges };
   } finally {
     clearTimeout(watchdog);
     aborter.abort();
   }
 }
 
-/**
- * Returns the first origin that responds, or undefined if none does. The response cannot be inspected, so there is no
- * way to confirm that the origin is a node without navigating to it.
- */
-export async function firstResponding(origins: readonly string[]): Promise<string | undefined> {
-  const signal = AbortSignal.timeout(2_000);
-  const tries = origins.map(async (origin) => {
-    await fetch(`${origin}/healthz`, { mode: 'no-cors', cache: 'no-store', signal });
-    return origin;
-  });
-  return await Promise.any(tries).catch(() => undefined);
+/** The response cannot be inspected, so there is no way to confirm that the origin is a node without navigating to it. */
+export function responds(origin: string): Promise<boolean> {
+  return fetch(`${origin}/healthz`, { mode: 'no-cors', cache: 'no-store', signal: AbortSignal.timeout(2_000) }).then(
+    () => true,
+    () => false,
+  );
 }

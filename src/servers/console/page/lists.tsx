@@ -53,6 +53,8 @@ interface StoreListProps<Row> {
   readonly noun: string;
   /** The label of the search field. */
   readonly search: string;
+  /** Replaces the count of an empty list, if that does not mean that there are no such items. */
+  readonly whenEmpty?: string;
   /** The prefix of the list's keys. By default, the user can enter one. */
   readonly under?: string;
   /** Renders the rows, which arrived at the time `at` on the page's clock. */
@@ -60,7 +62,15 @@ interface StoreListProps<Row> {
 }
 
 /** A list that the node derives from the keys in the store. */
-export function StoreList<Row>({ list, title, noun, search, under, children }: StoreListProps<Row>): JSX.Element {
+export function StoreList<Row>({
+  list,
+  title,
+  noun,
+  search,
+  whenEmpty,
+  under,
+  children,
+}: StoreListProps<Row>): JSX.Element {
   const { clusterState, viewedAt } = usePageState();
   const query = new URLSearchParams(useRoute().query);
   if (under !== undefined) query.set('under', under);
@@ -84,7 +94,12 @@ export function StoreList<Row>({ list, title, noun, search, under, children }: S
         <Filter label={search} name="find" />
       </div>
       <LoadState polled={polled} />
-      {page !== undefined && <Pager page={page} noun={noun} />}
+      {page !== undefined &&
+        (page.count === 0 && page.isCountExact && whenEmpty ? (
+          <p class="quiet">{whenEmpty}</p>
+        ) : (
+          <Pager page={page} noun={noun} />
+        ))}
       {page?.isCountExact === false && (
         <p class="quiet">There are too many keys to search at once. Enter a key prefix, or continue page by page.</p>
       )}

@@ -102,7 +102,7 @@ function ResourceRows({ resource, age }: ResourceProps): JSX.Element {
               )}
             </td>
           )}
-          <ActionCell action={waiter && releaseAction(`${word} ${name}`, waiter)} />
+          <ActionCell action={waiter && releaseAction(`${word} ${name}`, waiter, resource)} />
         </tr>
       ))}
     </tbody>

@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact';
 import { errorMessage } from '../../../model/text/error-text.ts';
-import type { ClusterState } from '../view/cluster-state.ts';
+import { type ClusterState, voterNames } from '../view/cluster-state.ts';
 import type { NodeLabels } from '../view/node-labels.ts';
 import { formatDuration } from '../../../model/text/durations.ts';
 import { countText, formatExpiry } from '../view/times.ts';
@@ -121,7 +121,8 @@ function escapeRegExp(text: string): string {
 
 /** Chooses the nodes to query, preferring the node that serves the page, then voters, and then other nodes. */
 function chooseWitnesses({ node, members }: ClusterState, about: string): readonly string[] {
-  const rank = (name: string): number => (name === node.id ? 0 : node.voters.includes(name) ? 1 : 2);
+  const voters = voterNames({ members });
+  const rank = (name: string): number => (name === node.id ? 0 : voters.includes(name) ? 1 : 2);
   return members
     .filter(({ name, status, tags }) => name !== about && status === 'alive' && tags['ep.clusterfunk.management'])
     .map(({ name }) => name)

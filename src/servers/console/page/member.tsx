@@ -7,9 +7,10 @@ import { useState } from 'preact/hooks';
 import { actionsFor, weightAction } from '../view/actions.ts';
 import { displayedStatus, type MemberRow, toMemberRows } from '../view/member-rows.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
-import { parseEndpoint, resolveEndpointTag } from '../../../model/endpoint.ts';
 import { endpointHealth } from '../../../model/gossip/endpoint-health.ts';
 import { formatDuration } from '../../../model/text/durations.ts';
+import { endpointsOf } from '../view/services.ts';
+import { shardTotalText } from '../view/summary.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton } from './action-button.tsx';
 import { useNodeLabels, usePageState, useRoute } from './hooks.ts';
@@ -32,14 +33,10 @@ export function MemberView(): JSX.Element | null {
         </p>
       </section>
     );
-  const isGone = row.status === 'failed' || row.status === 'left';
-  const age = formatDuration(clusterState.now - row.since, 'short');
+  const { map, node, now } = clusterState;
   const tags = Object.entries(row.tags).sort(([a], [b]) => (a < b ? -1 : 1));
-  const host = parseEndpoint(row.address)?.host ?? '';
   const health = row.status === 'alive' ? endpointHealth((tag) => row.tags[tag]) : 'inactive';
-  const endpoints = tags
-    .filter(([tag]) => tag.startsWith('ep.'))
-    .map(([tag, value]): [string, string] => [tag.slice('ep.'.length), resolveEndpointTag(value, host)]);
+  const endpoints = endpointsOf(row).map((entry) => [entry.name, entry.address] as const);
   const others = tags.filter(([tag]) => !tag.startsWith('ep.'));
   return (
     <section class="panel" aria-labelledby="member">
@@ -63,9 +60,7 @@ export function MemberView(): JSX.Element | null {
           <dd>
             <span class={`state ${displayedStatus(row)}`}>{displayedStatus(row)}</span>
           </dd>
-          <dd class="note">
-            {isGone ? `last contact ${age} ago` : `known to ${labels.of(clusterState.node.id)} for ${age}`}
-          </dd>
+          <dd class="note">{stateNote(row, labels.of(node.id), now)}</dd>
         </div>
         <div>
           <dt>Role</dt>
@@ -74,15 +69,15 @@ export function MemberView(): JSX.Element | null {
         </div>
         <div>
           <dt>Shards</dt>
-          <dd>{countText(row.shards)}</dd>
+          <dd>{row.shards === undefined ? 'unknown' : countText(row.shards)}</dd>
           <dd class="note">
-            of {countText(clusterState.map?.shardCount ?? 0)}
-            {clusterState.node.settings?.excluded.includes(row.name) && ', excluded'}
+            {map === undefined ? `${labels.of(node.id)} has no shard map` : `of ${shardTotalText(map)}`}
+            {node.settings?.excluded.includes(row.name) && ', excluded'}
           </dd>
         </div>
         <div>
           <dt>Gossip address</dt>
-          <dd class="small">{row.address}</dd>
+          <dd class="small">{row.address || 'unknown'}</dd>
           <dd class="note">{row.service === '' ? 'no service' : `service ${row.service}`}</dd>
         </div>
       </dl>
@@ -95,6 +90,13 @@ export function MemberView(): JSX.Element | null {
       </div>
     </section>
   );
+}
+
+function stateNote({ status, since }: MemberRow, observer: string, now: number): string {
+  if (since === undefined) return `${observer} has no contact with it`;
+  if (status === 'removed') return 'still running';
+  const age = formatDuration(now - since, 'short');
+  return status === 'failed' || status === 'left' ? `last contact ${age} ago` : `known to ${observer} for ${age}`;
 }
 
 function Actions({ row, clusterState }: { readonly row: MemberRow; readonly clusterState: ClusterState }): JSX.Element {
@@ -118,7 +120,7 @@ function Actions({ row, clusterState }: { readonly row: MemberRow; readonly clus
         </label>
       )}
       {Number(weight) > 0 && <ActionButton action={weightAction(row.name, Number(weight))} />}
-      {actionsFor(row, clusterState.node).map((action) => (
+      {actionsFor(row, clusterState).map((action) => (
         <ActionButton key={action.name} action={action} />
       ))}
     </div>

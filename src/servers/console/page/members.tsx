@@ -49,7 +49,7 @@ export function MembersView(): JSX.Element | null {
   const isDescending = by.startsWith('-');
   const all = useMemo(
     () => (clusterState === undefined ? [] : toMemberRows(clusterState)),
-    [clusterState?.members, clusterState?.map, clusterState?.node],
+    [clusterState?.members, clusterState?.map],
   );
   const found = useMemo(() => filterMemberRows(all, find), [all, find]);
   const [visibleNames, setVisibleNames] = useState<readonly string[]>([]);
@@ -169,11 +169,15 @@ function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
   );
 }
 
+function ageText({ since }: MemberRow, now: number): string {
+  return since === undefined ? DASH : formatDuration(now - since, 'short');
+}
+
 /** Memoizes a row's cells, so that rows that remain visible are not re-rendered during scrolling. */
 function MemoizedCells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
   return useMemo(
     () => <Cells row={row} vitals={vitals} now={now} />,
-    [...Object.values(row), vitals, formatDuration(now - row.since, 'short')],
+    [...Object.values(row), vitals, ageText(row, now)],
   );
 }
 
@@ -190,7 +194,7 @@ function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JS
         {row.role}
       </div>
       <div class="shards" role="cell">
-        {countText(row.shards)}
+        {row.shards === undefined ? 'unknown' : countText(row.shards)}
       </div>
       <VitalsCells row={row} vitals={vitals} />
       <div class="zone" role="cell">
@@ -203,7 +207,7 @@ function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JS
         {row.address}
       </div>
       <div class="since" role="cell">
-        {formatDuration(now - row.since, 'short')}
+        {ageText(row, now)}
       </div>
     </>
   );

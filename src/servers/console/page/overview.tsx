@@ -2,10 +2,11 @@
 import type { JSX } from 'preact';
 import { TAG_ROLE } from '../../../model/gossip/tags.ts';
 import type { Finding } from '../../../model/health/finding.ts';
-import { type ClusterFacts, spareVoters } from '../../../model/health/cluster-facts.ts';
+import { type ClusterFacts, toleratedFailures } from '../../../model/health/cluster-facts.ts';
 import { diagnoseCluster } from '../../../model/health/verdict.ts';
-import { toClusterFacts, type ClusterState } from '../view/cluster-state.ts';
+import { toClusterFacts, type ClusterState, voterNames } from '../view/cluster-state.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
+import { downMembersNote, shardsNote, toleranceNote } from '../view/summary.ts';
 import { countText, formatExpiry } from '../view/times.ts';
 import { nextCertificate, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { Fact } from './fact.tsx';
@@ -111,12 +112,11 @@ function Facts({
 }): JSX.Element {
   const { node, map } = clusterState;
   const labels = useNodeLabels();
-  const alive = facts.members.filter(({ status }) => status === 'alive').length;
-  const failed = facts.members.filter(({ status }) => status === 'failed').length;
-  const spare = spareVoters(facts);
+  const alive = clusterState.members.filter(({ status }) => status === 'alive').length;
+  const voters = voterNames(clusterState).length;
   const leaderless = isLeaderless(clusterState);
   const liveMembers = (
-    <Fact name="Live members" note={failed === 0 ? 'none failed' : `${failed} failed`}>
+    <Fact name="Live members" note={downMembersNote(clusterState)}>
       <a href="#/members">{countText(alive)}</a>
     </Fact>
   );
@@ -132,12 +132,12 @@ function Facts({
       <Fact name="Leader" note={`term ${node.term}`} isBad={leaderless}>
         {node.leader === '' ? 'none' : <NodeLink id={node.leader} label={labels.of(node.leader)} />}
       </Fact>
-      <Fact name="Voters" note={formatTolerance(spare)} isBad={spare < 0}>
-        {node.voters.length}
+      <Fact name="Voters" note={toleranceNote(facts)} isBad={(toleratedFailures(facts) ?? 0) < 0}>
+        {voters === 0 ? 'unknown' : voters}
       </Fact>
       {liveMembers}
-      <Fact name="Shards" note={describeShards(clusterState, facts)} isBad={leaderless || facts.unserved > 0}>
-        {map === undefined ? 'none yet' : countText(map.shardCount)}
+      <Fact name="Shards" note={shardsNote(clusterState, facts)} isBad={leaderless || facts.unserved > 0}>
+        {map === undefined ? (leaderless ? 'unknown' : 'none yet') : countText(map.shardCount)}
       </Fact>
       <Fact
         name="Restart permit"
@@ -150,18 +150,6 @@ function Facts({
   );
 }
 
-function describeShards(clusterState: ClusterState, { unserved, pauses = [], isMoving }: ClusterFacts): string {
-  if (isLeaderless(clusterState)) return 'last known, may be stale';
-  if (unserved > 0) return `${countText(unserved)} without a live owner`;
-  if (pauses.length > 0) return 'moves are paused';
-  return isMoving ? 'moves in progress' : 'none moving';
-}
-
-function formatTolerance(spare: number): string {
-  if (spare < 0) return 'no quorum';
-  return spare === 0 ? 'no fault tolerance' : `tolerates ${spare} ${spare === 1 ? 'failure' : 'failures'}`;
-}
-
 const VITALS_MS = 60_000;
 
 /**
@@ -171,7 +159,9 @@ const VITALS_MS = 60_000;
 function PolledFacts({ clusterState: { node, members, wall } }: { readonly clusterState: ClusterState }): JSX.Element {
   const labels = useNodeLabels();
   const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);
-  const names = [...new Set([node.id, ...node.voters, ...nodes.slice(0, VITALS_NAMES_MAX).map(({ name }) => name)])];
+  const names = [
+    ...new Set([node.id, ...voterNames({ members }), ...nodes.slice(0, VITALS_NAMES_MAX).map(({ name }) => name)]),
+  ];
   const known = new Map([...(useVitals(names, VITALS_MS).response ?? [])].filter(([name]) => names.includes(name)));
   const reportedVersions = [...known.values()].flatMap((vitals) => vitals?.version ?? []);
   const versions = [...new Set([node.version, ...reportedVersions])].sort();

@@ -43,13 +43,14 @@ export function PlacementView(): JSX.Element | null {
   return (
     <section class="panel parts" aria-labelledby="placement">
       <h1 id="placement">Shard placement</h1>
-      <Pauses clusterState={clusterState} />
       {settings === null ? (
         <p class="quiet">
-          {labels.of(clusterState.node.id)} does not store the shard settings. Open the console on a voter to see them.
+          {labels.of(clusterState.node.id)} does not know the pauses and the shard settings. Open the console on a voter
+          to see them.
         </p>
       ) : (
         <>
+          <Pauses clusterState={clusterState} />
           {settings.balance === 'load' && <Load />}
           <Pins clusterState={clusterState} settings={settings} />
           <Weights settings={settings} />
@@ -99,7 +100,7 @@ function Pauses({ clusterState: { node, now } }: { readonly clusterState: Cluste
             <tr key={pause.holder}>
               <th scope="row">{pause.holder}</th>
               <td>{pause.reason}</td>
-              <td>{formatDuration(pause.endsAt - now - age)}</td>
+              <td>{formatDuration(Math.max(0, pause.endsAt - now - age))}</td>
               <ActionCell action={resumeAction(pause.holder)} />
             </tr>
           ))}
@@ -118,7 +119,7 @@ function Pauses({ clusterState: { node, now } }: { readonly clusterState: Cluste
             ))}
           </select>
         </label>
-        <ActionButton action={pauseAction(wanted)} isDisabled={wanted.reason === ''} />
+        <ActionButton action={pauseAction(wanted, node.pauses)} isDisabled={wanted.reason === ''} />
       </Form>
     </Part>
   );

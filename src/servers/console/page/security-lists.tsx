@@ -3,7 +3,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import { MANAGEMENT_ROLES, type ManagementPermission } from '../../../model/security/access.ts';
 import { formatDuration } from '../../../model/text/durations.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
-import type { ClusterState } from '../view/cluster-state.ts';
+import { type ClusterState, voterNames } from '../view/cluster-state.ts';
 import { countText, formatExpiry } from '../view/times.ts';
 import { type PolledResult, usePolled } from './use-polled.ts';
 import { callNode, NoResponseError } from './calls.ts';
@@ -119,7 +119,7 @@ async function fetchCertificate(name: string, signal: AbortSignal): Promise<Cert
 export function CertificateList({ clusterState }: { readonly clusterState: ClusterState }): JSX.Element {
   const labels = useNodeLabels();
   const polled = usePolled(async (signal) => {
-    const found = await Promise.all(clusterState.node.voters.map((name) => fetchCertificate(name, signal)));
+    const found = await Promise.all(voterNames(clusterState).map((name) => fetchCertificate(name, signal)));
     return found.sort((a, b) => a.endsInMs - b.endsInMs);
   }, FETCH_ONCE);
   return (

@@ -1,12 +1,14 @@
 /** Shows shard ownership as a grid, along with a list of owners and a search box for finding a key's owner. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { type KeyLookup, lookUpKey } from '../view/key-lookup.ts';
+import { type KeyLookup, LOOKUP_TYPES, type LookupType, lookUpKey } from '../view/key-lookup.ts';
 import { unservedColor } from '../view/owner-colors.ts';
 import { findUnservingOwners, isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { movedBetween } from '../view/timeline-events.ts';
 import { relativeLoads, type ClusterState, shardAt, type ShardMapState } from '../view/cluster-state.ts';
 import { TAG_ZONE } from '../../../model/gossip/tags.ts';
+import { shardCounts } from '../../../model/shards/shard-map.ts';
+import { shardTotalText } from '../view/summary.ts';
 import { countText } from '../view/times.ts';
 import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
 import { LoadState } from './load-state.tsx';
@@ -27,7 +29,7 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
   const { colors } = usePageContext();
   const [grouping, setGrouping] = useState<Grouping>('owner');
   const [key, setKey] = useState('');
-  const [isInteger, setInteger] = useState(false);
+  const [type, setType] = useState<LookupType>('text');
   const [lit, setLit] = useState<string>();
   const { past, broken } = usePageState();
   const labels = useNodeLabels();
@@ -47,9 +49,10 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
   const groups = groupsOf(clusterState, map, grouping, load.response?.nodes ?? []);
   const grayed = findUnservingOwners(clusterState).map((isUnserving) => isUnserving || broken !== undefined);
   const colored = new Set(groups.filter((_, owner) => grayed[owner] !== true));
-  const { shard, note } = lookUpKey(map, key, isInteger);
+  const { shard, note } = lookUpKey(map, key, type);
   const counts = new Map<string, number>();
-  for (const [owner, group] of groups.entries()) counts.set(group, (counts.get(group) ?? 0) + (map.counts[owner] ?? 0));
+  for (const [owner, group] of groups.entries())
+    counts.set(group, (counts.get(group) ?? 0) + (shardCounts(map)[owner] ?? 0));
   const names = [...counts].sort((a, b) => b[1] - a[1] || (labels.of(a[0]) < labels.of(b[0]) ? -1 : 1));
   return (
     <section class="panel shards" aria-labelledby="shards">
@@ -65,18 +68,11 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
           ))}
         </fieldset>
       </div>
-      <LookUp
-        map={map}
-        text={key}
-        shard={shard}
-        note={note}
-        isInteger={isInteger}
-        onInteger={setInteger}
-        onInput={setKey}
-      />
+      <LookUp map={map} text={key} shard={shard} note={note} type={type} onType={setType} onInput={setKey} />
       <LoadState polled={load} what="The measured loads" />
       {grayed.includes(true) && <p class="unserved">{explainGray(clusterState, broken !== undefined)}</p>}
       <ShardCanvas map={map} groups={groups} grayed={grayed} lit={lit} marked={shard} moved={moved} colors={colors} />
+      {map.nextShardCount > 0 && <p class="quiet">During the resize, the owners share {shardTotalText(map)}.</p>}
       <ul class="owners" aria-label={`Shards by ${grouping}`}>
         {names.slice(0, OWNERS_MAX).map(([name, count]) => (
           <li key={name}>
@@ -138,12 +134,12 @@ function loadText(load: number): string {
 interface LookUpProps extends KeyLookup {
   readonly map: ShardMapState;
   readonly text: string;
-  readonly isInteger: boolean;
-  readonly onInteger: (isInteger: boolean) => void;
+  readonly type: LookupType;
+  readonly onType: (type: LookupType) => void;
   readonly onInput: (text: string) => void;
 }
 
-function LookUp({ map, text, shard, note, isInteger, onInteger, onInput }: LookUpProps): JSX.Element {
+function LookUp({ map, text, shard, note, type, onType, onInput }: LookUpProps): JSX.Element {
   const found = shard === undefined ? undefined : shardAt(map, shard);
   const labels = useNodeLabels();
   return (
@@ -153,14 +149,20 @@ function LookUp({ map, text, shard, note, isInteger, onInteger, onInput }: LookU
         id="key"
         type="search"
         value={text}
-        placeholder="cart-17, or #42 for a shard"
+        placeholder="cart-17"
         autocomplete="off"
         spellcheck={false}
         onInput={({ currentTarget }) => onInput(currentTarget.value)}
       />
-      <label>
-        <input type="checkbox" checked={isInteger} onChange={() => onInteger(!isInteger)} /> Integer
-      </label>
+      <fieldset class="choice">
+        <legend>Type</legend>
+        {Object.entries(LOOKUP_TYPES).map(([one, { label }]) => (
+          <label key={one}>
+            <input type="radio" name="key-type" checked={type === one} onChange={() => onType(one as LookupType)} />
+            {label}
+          </label>
+        ))}
+      </fieldset>
       <output for="key">
         {shard === undefined ? (
           <span class="quiet">{note}</span>

@@ -1,13 +1,15 @@
 /** The page's state store, which holds the current cluster state and its history. */
-import { TAG_FEATURES, TAG_OWN_HTTP } from '../../../model/gossip/tags.ts';
 import type { Action } from '../view/action.ts';
 import { type TimelineEvent, timelineEventsBetween } from '../view/timeline-events.ts';
+import { type Drafts, splitDrafts, withDrafts } from '../view/drafts.ts';
 import type { StateSpan } from '../view/events.ts';
 import type { ClusterStateMessage } from '../view/messages.ts';
 import { type ClusterState, withMessage } from '../view/cluster-state.ts';
 import type { PageCaller } from '../view/messages.ts';
+import { bestResponding, otherConsoles } from '../view/other-consoles.ts';
+import type { TaskValue } from '../view/task-actions.ts';
 import { fetchFromNode } from './calls.ts';
-import { firstResponding, type Follower, followNode, readState } from './follow.ts';
+import { type Follower, followNode, readState, responds } from './follow.ts';
 import { whileVisible } from './visibility.ts';
 
 /** The maximum number of past states to keep. Unchanged parts are shared between states. */
@@ -16,6 +18,8 @@ const TIMELINE_EVENTS_MAX = 500;
 /** A hidden tab has no stream, but its title still shows an outage. Browsers may stretch this to a minute. */
 const HIDDEN_POLL_MS = 10_000;
 const CALLER_TIMEOUT_MS = 30_000;
+/** Browsers refuse longer URLs. */
+const URL_LENGTH_MAX = 1_000_000;
 
 export interface HistoryEntry extends StateSpan {
   readonly clusterState: ClusterState;
@@ -25,9 +29,7 @@ export interface HistoryEntry extends StateSpan {
 export interface PageState {
   /** The cluster state that is being shown. */
   readonly clusterState: ClusterState | undefined;
-  /**
-   * The time at which the last message arrived, on the page's clock. The age of the state is measured from this time.
-   */
+  /** The time at which the shown state was last known to be current, on the page's clock. */
   readonly heardAt: number;
   /** The reason why updates have stopped, or undefined while they are arriving. */
   readonly broken: { readonly reason: string; readonly isRefused: boolean; readonly needsLogin: boolean } | undefined;
@@ -39,7 +41,8 @@ export interface PageState {
   readonly caller: PageCaller | undefined;
   /** The action that is awaiting the user's confirmation. */
   readonly action: Action | undefined;
-  /** Views refetch their data when this number changes, which it does after each action and each reconnect. */
+  readonly drafts: Drafts;
+  /** Views refetch their data when this changes: after an action, a reconnect or a change of the user's permissions. */
   readonly refreshes: number;
 }
 
@@ -51,12 +54,15 @@ const INITIAL_STATE: PageState = {
   viewedAt: undefined,
   caller: undefined,
   action: undefined,
+  drafts: new Map(),
   refreshes: 0,
 };
 
 export class PageStore {
   #known: PageState = INITIAL_STATE;
   #newest: ClusterState | undefined;
+  /** The time at which `#newest` arrived, on the page's clock. */
+  #newestAt = 0;
   #breaks = 0;
   readonly #listeners: Set<() => void> = new Set();
 
@@ -70,8 +76,15 @@ export class PageStore {
   }
 
   run(): void {
+    const { hash, drafts } = splitDrafts(location.hash);
+    if (hash !== location.hash) history.replaceState(null, '', hash);
+    this.#change({ drafts });
     const follower: Follower = {
       onMessage: (message) => this.take(message),
+      onAccessChange: () => {
+        this.#readCaller();
+        this.refresh();
+      },
       onBreak: (reason, { isRefused, needsLogin }) => {
         this.#breaks += 1;
         this.#change({ broken: { reason, isRefused, needsLogin } });
@@ -94,7 +107,7 @@ export class PageStore {
     if (clusterState === undefined) return;
     this.#newest = clusterState;
     this.#breaks = 0;
-    const heardAt = performance.now();
+    this.#newestAt = performance.now();
     const isHeartbeat =
       message.node === undefined &&
       message.members === undefined &&
@@ -107,14 +120,10 @@ export class PageStore {
     const past = isUnchanged ? this.#known.past : this.#withPast({ ...span, clusterState, events });
     const refreshes = this.#known.refreshes + (this.#known.broken === undefined ? 0 : 1);
     const shown = this.#known.viewedAt === undefined ? { clusterState } : {};
-    this.#change({ ...shown, past, heardAt, refreshes, broken: undefined });
+    this.#change({ ...shown, past, heardAt: this.#heardAt(this.#known.viewedAt), refreshes, broken: undefined });
     // Fetch the user's permissions again when the leader changes, because a node may not know them until it has a
     // leader.
-    if (message.isWhole === true || clusterState.node.leader !== before?.node.leader)
-      fetchFromNode<PageCaller>('console/caller', AbortSignal.timeout(CALLER_TIMEOUT_MS)).then(
-        (caller) => this.#change({ caller }),
-        () => undefined, // The stream reports that the node is unreachable, or that access is denied.
-      );
+    if (message.isWhole === true || clusterState.node.leader !== before?.node.leader) this.#readCaller();
   }
 
   /**
@@ -124,15 +133,39 @@ export class PageStore {
   viewAt(at: number | undefined): void {
     const { past } = this.#known;
     const then = at === undefined ? this.#newest : (past.findLast(({ wall }) => wall <= at) ?? past[0])?.clusterState;
-    this.#change({ viewedAt: at, clusterState: then });
+    this.#change({ viewedAt: at, clusterState: then, heardAt: this.#heardAt(at) });
   }
 
   propose(action: Action | undefined): void {
     this.#change({ action });
   }
 
-  notePerformed(): void {
+  /** Without a draft, it discards the edit. */
+  edit(id: string, draft: TaskValue | undefined): void {
+    const drafts = new Map(this.#known.drafts);
+    if (draft === undefined) drafts.delete(id);
+    else drafts.set(id, draft);
+    this.#change({ drafts });
+  }
+
+  /** Returns the URL of the current view, with its unsaved edits, on another node. */
+  urlOn(origin: string): string {
+    return `${origin}/${withDrafts(location.hash, this.#known.drafts)}`;
+  }
+
+  refresh(): void {
     this.#change({ refreshes: this.#known.refreshes + 1 });
+  }
+
+  #heardAt(viewedAt: number | undefined): number {
+    return this.#newestAt - (viewedAt === undefined ? 0 : (this.#newest?.wall ?? viewedAt) - viewedAt);
+  }
+
+  #readCaller(): void {
+    fetchFromNode<PageCaller>('console/caller', AbortSignal.timeout(CALLER_TIMEOUT_MS)).then(
+      (caller) => this.#change({ caller }),
+      () => undefined, // The stream reports that the node is unreachable, or that access is denied.
+    );
   }
 
   #withPast(next: HistoryEntry): readonly HistoryEntry[] {
@@ -147,43 +180,13 @@ export class PageStore {
   async #failOver(): Promise<void> {
     // Do not fail over automatically on HTTPS, because the browser might unexpectedly prompt for a password or
     // certificate for the other node.
-    if (location.protocol !== 'http:') return;
+    if (location.protocol !== 'http:' || this.#newest?.node.certificate !== null) return;
     // Navigating away would lose the result of the user's pending action.
     if (this.#known.action !== undefined) return;
-    const origin = await firstResponding(otherConsoleNodes(this.#newest).map(({ url }) => url));
-    if (origin !== undefined && this.#known.broken !== undefined) location.replace(`${origin}/${location.hash}`);
+    const other = await bestResponding(otherConsoles(this.#newest), responds);
+    const url = other && this.urlOn(other.origin);
+    if (url !== undefined && url.length <= URL_LENGTH_MAX && this.#known.broken !== undefined) location.replace(url);
   }
-}
-
-export interface OtherNode {
-  readonly name: string;
-  readonly url: string;
-}
-
-const OTHERS_MAX = 12;
-
-/** Returns the other nodes that serve the console, voters first. */
-export function otherConsoleNodes(clusterState: ClusterState | undefined): readonly OtherNode[] {
-  if (clusterState === undefined) return [];
-  const voters = new Set(clusterState.node.voters);
-  const addressOf = (tags: Readonly<Record<string, string>>): string | undefined =>
-    tags[TAG_OWN_HTTP] ?? tags['ep.http'];
-  return clusterState.members
-    .filter(
-      ({ name, status, tags }) => status === 'alive' && name !== clusterState.node.id && isAddress(addressOf(tags)),
-    )
-    .filter(({ tags }) => TAG_FEATURES in tags)
-    .sort((a, b) => Number(voters.has(b.name)) - Number(voters.has(a.name)))
-    .slice(0, OTHERS_MAX)
-    .map(({ name, tags }) => ({ name, url: `${location.protocol}//${addressOf(tags)}` }));
-}
-
-/**
- * Returns true for a plain `host:port`. Tags come from other members and are untrusted, so a link must not be built
- * from anything else.
- */
-function isAddress(text: string | undefined): boolean {
-  return text !== undefined && /^(?:[\w.-]+|\[[\da-f:.]+\]):\d{1,5}$/i.test(text);
 }
 
 export function newestTimelineEvents(past: readonly HistoryEntry[]): readonly TimelineEvent[] {

@@ -1,6 +1,5 @@
 /** Shows the task sets, a page of one set's tasks, or one task. */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import type { TaskInfo__Output as Task } from '../../../gen/funk/v1/TaskInfo.ts';
 import type { TaskSetSummary__Output as TaskSet } from '../../../gen/funk/v1/TaskSetSummary.ts';
 import type { TaskSetsResponse__Output as TaskSets } from '../../../gen/funk/v1/TaskSetsResponse.ts';
@@ -12,7 +11,7 @@ import { countText } from '../view/times.ts';
 import { ActionButton, ActionCell, useHasPermission } from './action-button.tsx';
 import { callNode } from './calls.ts';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
-import { hrefWith, replaceRoute, useNodeLabels, useRoute } from './hooks.ts';
+import { hrefWith, replaceRoute, useNodeLabels, usePageContext, usePageState, useRoute } from './hooks.ts';
 import { Filter, LongText, Pager } from './lists.tsx';
 import { LoadState } from './load-state.tsx';
 import { NodeLink } from './node-name.tsx';
@@ -158,6 +157,7 @@ function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element
         Shard: {task.shard < 0 ? 'unknown' : task.shard}. Token: {task.token || 'none'}.
       </p>
       <ValueEditor
+        task={[set, key]}
         label="State"
         stored={{ json: task.stateJson, revision: task.stateRevision }}
         save={(edit) => taskAction('Set state', set, key, edit)}
@@ -165,6 +165,7 @@ function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element
       />
       {kind === 'stored' && (
         <ValueEditor
+          task={[set, key]}
           label="Config"
           stored={{ json: task.configJson, revision: task.configRevision }}
           save={(edit) => taskAction('Save', set, key, edit)}
@@ -176,18 +177,21 @@ function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element
 }
 
 interface ValueEditorProps {
+  readonly task: readonly [set: string, key: string];
   readonly label: 'Config' | 'State';
   readonly stored: TaskValue;
   readonly save: (edit: TaskValue) => Action;
   readonly remove: Action;
 }
 
-function ValueEditor({ label, stored, save, remove }: ValueEditorProps): JSX.Element {
+function ValueEditor({ task, label, stored, save, remove }: ValueEditorProps): JSX.Element {
   const mayOperate = useHasPermission('operate');
+  const { store } = usePageContext();
+  const id = JSON.stringify([...task, label]);
   /** Its revision is the one that the user began to edit, so that the node refuses it after any other change. */
-  const [draft, setDraft] = useState<TaskValue>();
+  const draft = usePageState().drafts.get(id);
   const isOutdated = draft !== undefined && draft.revision !== stored.revision;
-  const discard = (): void => setDraft(undefined);
+  const discard = (): void => store.edit(id, undefined);
   const shown = draft ?? stored;
   const name = label.toLowerCase();
   return (
@@ -202,7 +206,7 @@ function ValueEditor({ label, stored, save, remove }: ValueEditorProps): JSX.Ele
         placeholder="none"
         readOnly={!mayOperate}
         spellcheck={false}
-        onInput={({ currentTarget }) => setDraft({ json: currentTarget.value, revision: shown.revision })}
+        onInput={({ currentTarget }) => store.edit(id, { json: currentTarget.value, revision: shown.revision })}
       />
       {isOutdated && (
         <p role="alert">

@@ -2,10 +2,11 @@
  * The actions that an operator can perform from the console. Each one has a description, a preview and an equivalent
  * `funkctl` command.
  */
-import { TAG_DRAINED } from '../../../model/gossip/tags.ts';
+import { DRAINED_WITHOUT_SHARDS, TAG_DRAINED } from '../../../model/gossip/tags.ts';
+import { factsFromTags, lacksApplication } from '../../../model/health/member-facts.ts';
 import type { Action } from './action.ts';
 import type { MemberRow } from './member-rows.ts';
-import type { NodePart } from './messages.ts';
+import { type ClusterState, voterNames } from './cluster-state.ts';
 import { excludeAction, includeAction } from './placement-actions.ts';
 import { removalOutlook } from './removal-outlook.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
@@ -14,11 +15,10 @@ import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 const PERMIT_MS = 300_000;
 
 /** Returns the available actions for a member. */
-export function actionsFor(
-  row: MemberRow,
-  { settings, voters, permit: held }: Pick<NodePart, 'settings' | 'voters' | 'permit'>,
-): readonly Action[] {
+export function actionsFor(row: MemberRow, clusterState: ClusterState): readonly Action[] {
   const { name, role, shards, status } = row;
+  if (status === 'removed') return [];
+  const { settings, permit: held } = clusterState.node;
   const permit = held?.node === name ? held.holder : undefined;
   const isDrained = TAG_DRAINED in row.tags;
   const isAlive = status === 'alive';
@@ -27,7 +27,7 @@ export function actionsFor(
   const word = shellWord(name);
   const operand = shellOperand(name);
   return [
-    ...(isAlive && !isDrained && shards > 0
+    ...(isAlive && !isDrained && canOwnShards && shards !== 0
       ? [
           {
             name: 'Drain',
@@ -38,26 +38,18 @@ export function actionsFor(
             request: node,
             plan: { change: { exclude: [name] } },
             empties: name,
+            withoutTakers: {
+              severity: 'impossible' as const,
+              text: `${name} cannot be drained, because no other node can take its shards.`,
+            },
           },
         ]
       : []),
-    ...(isAlive && isDrained
-      ? [
-          {
-            name: 'Undrain',
-            permission: 'operate' as const,
-            text: `Lets ${name} receive its share of the shards again, unless it is excluded or was started with --no-shards.`,
-            command: `funkctl undrain ${operand}`,
-            method: 'funk.v1.Node/Undrain',
-            request: node,
-            plan: { joined: [name] },
-          },
-        ]
-      : []),
+    ...(isAlive && isDrained ? [undrainAction(row, settings?.excluded.includes(name) === true)] : []),
     ...(settings === null || !canOwnShards
       ? []
       : [settings.excluded.includes(name) ? includeAction(name) : excludeAction(name)]),
-    ...(role === 'leader' && voters.length > 1
+    ...(role === 'leader' && voterNames(clusterState).length > 1
       ? [
           {
             name: 'Step down',
@@ -99,12 +91,35 @@ export function actionsFor(
       command: `funkctl node rm ${operand}`,
       method: 'funk.v1.Node/RemoveNode',
       request: node,
-      ...(canOwnShards && { plan: { without: [name] } }),
+      // The planner refuses a node that it knows neither from gossip nor from the shard map.
+      ...(canOwnShards && (status !== 'unknown' || shards !== 0) && { plan: { without: [name] } }),
       empties: name,
-      outlook: (clusterState) => removalOutlook(clusterState, name),
+      outlook: (current) => removalOutlook(current, name),
       typed: name,
     },
   ];
+}
+
+/** The planner assumes that a joining node accepts shards, so the action has no plan if this one does not. */
+function undrainAction({ name, tags }: MemberRow, isExcluded: boolean): Action {
+  const obstacles = [
+    tags[TAG_DRAINED] === DRAINED_WITHOUT_SHARDS && 'it is a non-member or was started with --no-shards',
+    isExcluded && 'it is excluded',
+    lacksApplication(factsFromTags((tag) => tags[tag])) && 'its application is not ready',
+  ];
+  const obstacle = obstacles.find((text) => text !== false);
+  const effect = obstacle
+    ? `It still receives no shards, because ${obstacle}`
+    : 'It receives its share of the shards again';
+  return {
+    name: 'Undrain',
+    permission: 'operate',
+    text: `Ends the drain of ${name}. ${effect}.`,
+    command: `funkctl undrain ${shellOperand(name)}`,
+    method: 'funk.v1.Node/Undrain',
+    request: { nodeId: name },
+    ...(obstacle === undefined && { plan: { joined: [name] } }),
+  };
 }
 
 /** Returns the action that sets `weight`, the node's share of the shards relative to other nodes. */

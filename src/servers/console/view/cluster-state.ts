@@ -9,7 +9,7 @@ import {
   markDispensable,
 } from '../../../model/health/member-facts.ts';
 import { type ClusterFacts, FAILURE_CONFIRMATION_MS } from '../../../model/health/cluster-facts.ts';
-import { NO_STANDBY } from '../../../model/shards/shard-map.ts';
+import { NO_STANDBY, shardCounts, shardsByNode, slotCount } from '../../../model/shards/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
 
 export interface ClusterState {
@@ -28,8 +28,6 @@ export interface ShardMapState extends Omit<MapPart, 'ownerOf' | 'epochOf' | 'st
   readonly ownerOf: Uint16Array;
   readonly epochOf: Uint16Array;
   readonly standbys: readonly Uint16Array[];
-  /** The number of shards per owner. */
-  readonly counts: readonly number[];
 }
 
 export interface FoundShard {
@@ -78,8 +76,13 @@ export function emptiedOwners(old: ShardMapState, map: ShardMapState): readonly 
   return owningNodes(old).filter((node) => !owning.has(node));
 }
 
-function owningNodes({ owners, counts }: ShardMapState): readonly string[] {
-  return owners.filter((_, at) => (counts[at] ?? 0) > 0).map(({ node }) => node);
+function owningNodes(map: ShardMapState): readonly string[] {
+  return shardsByNode(map).flatMap(([node, shards]) => (shards > 0 ? [node] : []));
+}
+
+/** Returns the names of the voters. The list is empty if the node does not know them. */
+export function voterNames({ members }: Pick<ClusterState, 'members'>): readonly string[] {
+  return members.filter(({ raft }) => raft === 'Voter').map(({ name }) => name);
 }
 
 function withMembers(
@@ -95,9 +98,7 @@ function withMembers(
 
 function decodeShardMap(map: MapPart): ShardMapState {
   const ownerOf = decodeColumn(map.ownerOf);
-  const counts = new Array<number>(map.owners.length).fill(0);
-  for (const owner of ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
-  return { ...map, ownerOf, epochOf: decodeColumn(map.epochOf), standbys: map.standbys.map(decodeColumn), counts };
+  return { ...map, ownerOf, epochOf: decodeColumn(map.epochOf), standbys: map.standbys.map(decodeColumn) };
 }
 
 function decodeColumn(text: string): Uint16Array {
@@ -110,14 +111,15 @@ function decodeColumn(text: string): Uint16Array {
 /** Returns undefined if the shard does not exist. */
 export function shardAt(map: ShardMapState, shard: number): FoundShard | undefined {
   const owner = map.owners[map.ownerOf[shard] ?? NO_STANDBY]?.node;
-  if (owner === undefined) return undefined;
+  // During a resize, the columns continue with the new shards.
+  if (owner === undefined || shard >= map.shardCount) return undefined;
   const standbys = map.standbys.flatMap((column) => map.owners[column[shard] ?? NO_STANDBY]?.node ?? []);
   return { shard, owner, epoch: map.epochs[map.epochOf[shard] ?? 0] ?? 0, standbys };
 }
 
 /** Returns each owner's total shard cost, relative to the mean across all owners that have shards. */
 export function relativeLoads(map: ShardMapState, costs: SettingsPart['costs']): readonly number[] {
-  const loads = [...map.counts];
+  const loads = [...shardCounts(map)];
   for (const { from, to, cost } of costs)
     for (let shard = from; shard <= Math.min(to, map.shardCount - 1); shard++) {
       const owner = map.ownerOf[shard] ?? 0;
@@ -129,24 +131,20 @@ export function relativeLoads(map: ShardMapState, costs: SettingsPart['costs']):
 }
 
 export function toClusterFacts(clusterState: ClusterState): ClusterFacts {
-  const { node, map, bare, now, wall } = clusterState;
-  const members = clusterState.members.map((member) =>
-    node.silent.includes(member.name) ? { ...member, status: 'failed' as const } : member,
-  );
-  const voters = new Set(node.voters);
-  const listed = members.map(({ name, status, tags, isRemoved }): ListedMember => {
+  const { node, members, map, bare, now, wall } = clusterState;
+  const listed = members.map(({ name, status, raft, tags, isRemoved }): ListedMember => {
     const lostShardsMs = now - (bare.get(name) ?? Number.NEGATIVE_INFINITY);
     const known = status === 'alive' && lostShardsMs < FAILURE_CONFIRMATION_MS ? { isDoubtful: true } : {};
     return {
       name,
       status,
-      isVoter: voters.has(name),
+      isVoter: raft === 'Voter',
       tag: (tag) => tags[tag],
       known: { ...(isRemoved && { isRemoved }), ...known },
     };
   });
-  const reported = buildMemberFacts(listed, { node: node.id, leader: node.leader, clusterId: node.clusterId, voters });
-  const owned = map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0] as const) ?? [];
+  const reported = buildMemberFacts(listed, { node: node.id, leader: node.leader, clusterId: node.clusterId });
+  const owned = shardsByNode(map);
   const facts = markDispensable(reported, owned, node.leader);
   const { waiting, certificate } = node;
   return {
@@ -156,7 +154,7 @@ export function toClusterFacts(clusterState: ClusterState): ClusterFacts {
     leader: node.leader,
     isNonMember: node.role === 'NonMember',
     members: facts,
-    shardCount: map?.shardCount ?? 0,
+    shardCount: map === undefined ? 0 : slotCount(map),
     unserved: countUnserved(facts, owned),
     isMoving: node.isMoving,
     waiting: waiting === null ? undefined : { ...waiting, forMs: now - waiting.since },

@@ -1,5 +1,5 @@
 /** The lists that the page reads from its node, one page at a time. */
-import type { JobName, QueueCounts } from '../../../model/workloads/recipe-keys.ts';
+import { FAILED_RUNS_MAX, type JobName, type QueueCounts } from '../../../model/workloads/recipe-keys.ts';
 import { countText } from './times.ts';
 
 /** The maximum number of rows on a page. */
@@ -52,7 +52,9 @@ export interface QueueRow extends JobName {
 }
 
 export interface DeadLetterRow extends Pick<KeyRow, 'keyBase64' | 'modRevision'> {
+  /** The ID for display, in which control characters are escaped. */
   readonly id: string;
+  readonly exactId: string;
   readonly attempts: number;
   readonly error: string;
 }
@@ -63,8 +65,14 @@ export interface ScheduleRow extends JobName {
   readonly lastRunAt: number | undefined;
   /** It is undefined if no process has recorded a next run, or if the schedule has ended. */
   readonly nextRunAt: number | undefined;
+  readonly isOverdue: boolean;
   readonly failedRuns: number;
   /** The prefix of the keys that record the failed runs. */
   readonly failedPrefix: string;
   readonly lastError: string;
+}
+
+/** The store forgets the oldest failed runs, so their number is only a lower bound once it has reached the limit. */
+export function failedRunsText(count: number): string {
+  return count < FAILED_RUNS_MAX ? countText(count) : `${FAILED_RUNS_MAX} or more`;
 }

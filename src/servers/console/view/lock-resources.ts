@@ -2,7 +2,7 @@
  * Derives the holders and waiters of locks, elections and jobs from the keys that the recipes (`src/recipes`) and etcd
  * clients keep in the store.
  */
-import { unescapeRecipeName } from '../../../model/workloads/recipe-keys.ts';
+import type { Resource } from '../../../model/workloads/lock-keys.ts';
 
 /**
  * Whether a process holds a resource or is waiting for it. `perhaps` is used for semaphores, because the number of
@@ -10,43 +10,10 @@ import { unescapeRecipeName } from '../../../model/workloads/recipe-keys.ts';
  */
 export type HoldStatus = 'has' | 'waits' | 'perhaps';
 
-export interface Resource {
-  readonly kind: string;
-  /** The namespace, or an empty string if the name alone identifies the resource. */
-  readonly namespace: string;
-  readonly name: string;
-  /** The prefix of the keys of all holders and waiters. */
-  readonly prefix: string;
-}
-
-const RESOURCE_KEY = /^(.*)\/\.(lock|election|singleton|semaphore|read-write-lock|schedule|once)\/([^/]+)\//s;
-/** These recipes also have keys that record earlier runs. The keys of holders and waiters continue with this text. */
-const WAITER_KEYS: Readonly<Record<string, string>> = { schedule: 'running', once: 'line/' };
-
-/** Returns the resource that a key holds or waits for, if any. `lease` is in decimal, and `0` means none. */
-export function parseResourceKey(key: string, lease: string): Resource | undefined {
-  if (lease === '0') return undefined;
-  const [start, namespace = '', kind = '', name = ''] = RESOURCE_KEY.exec(key) ?? [];
-  if (start !== undefined) {
-    const prefix = start + (WAITER_KEYS[kind] ?? '');
-    return key.startsWith(prefix) ? { kind, namespace, name: unescapeRecipeName(name), prefix } : undefined;
-  }
-  // `etcdctl lock`, `etcdctl elect` and etcd's client libraries append the lease ID to the name.
-  const end = `/${leaseText(lease)}`;
-  if (!key.endsWith(end) || key.length === end.length) return undefined;
-  const etcdName = key.slice(0, -end.length);
-  return { kind: 'etcd', namespace: '', name: etcdName, prefix: `${etcdName}/` };
-}
-
 /** A lock and a read-write lock with the same name wait for each other. Returns the prefix of the other one. */
 export function siblingPrefixOf(kind: string, prefix: string): string | undefined {
   const other = kind === 'lock' ? 'read-write-lock' : kind === 'read-write-lock' ? 'lock' : undefined;
   return other && prefix.replace(/\/\.[a-z-]+(\/[^/]+\/)$/s, `/.${other}$1`);
-}
-
-/** Converts a lease ID to hexadecimal, as `etcdctl` shows it. Returns an empty string if there is no lease. */
-export function leaseText(lease: string): string {
-  return lease === '0' ? '' : BigInt.asUintN(64, BigInt(lease)).toString(16);
 }
 
 /** `keys` are a resource's keys without their prefix, oldest first, which is the order in which they acquire it. */

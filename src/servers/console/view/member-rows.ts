@@ -1,6 +1,8 @@
 /** Converts the members to table rows, and filters and sorts them. */
 import { endpointHealth } from '../../../model/gossip/endpoint-health.ts';
-import { TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/gossip/tags.ts';
+import { TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/gossip/tags.ts';
+import { stateWord } from '../../../model/node/member-list.ts';
+import { shardsByNode } from '../../../model/shards/shard-map.ts';
 import type { MemberPart } from './messages.ts';
 import type { ClusterState } from './cluster-state.ts';
 import { nodeLabels } from './node-labels.ts';
@@ -10,17 +12,15 @@ export interface MemberRow {
   readonly name: string;
   /** The name to display, which is the host name if the ID was generated. */
   readonly label: string;
+  /** The state, as `funkctl members` shows it. */
   readonly status: string;
   readonly role: string;
   readonly zone: string;
   readonly service: string;
   readonly address: string;
-  readonly shards: number;
-  /**
-   * When the member appeared or, if it is gone, when it was last heard from. The time is in milliseconds on the node's
-   * clock.
-   */
-  readonly since: number;
+  /** The number of shards, or undefined if the node that serves the page has no shard map. */
+  readonly shards: number | undefined;
+  readonly since: MemberPart['since'];
   readonly tags: Readonly<Record<string, string>>;
 }
 
@@ -41,20 +41,18 @@ export function isVitalsColumn(column: Column): column is VitalsColumn {
 }
 
 export function toMemberRows(clusterState: ClusterState): readonly MemberRow[] {
-  const { members, map, node } = clusterState;
-  const shards = new Map(map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0]));
-  const voters = new Set(node.voters);
-  const learners = new Set(node.learners);
+  const { members, map } = clusterState;
+  const shards = new Map(shardsByNode(map));
   const labels = nodeLabels(members);
   return members.map((member) => ({
     name: member.name,
     label: labels.of(member.name),
-    status: node.silent.includes(member.name) ? 'silent' : member.status,
-    role: roleOf(member, { leader: node.leader, voters, learners }),
+    status: stateWord(member),
+    role: roleText(member),
     zone: member.tags[TAG_ZONE] ?? '',
     service: member.tags[TAG_SERVICE_NAME] ?? '',
     address: member.address,
-    shards: shards.get(member.name) ?? 0,
+    shards: map && (shards.get(member.name) ?? 0),
     since: member.since,
     tags: member.tags,
   }));
@@ -66,7 +64,7 @@ export function displayedStatus({ status, tags }: MemberRow): string {
   return status === 'alive' && health !== 'healthy' ? health : status;
 }
 
-function cellValue(row: MemberRow, column: RowColumn): string | number {
+function cellValue(row: MemberRow, column: RowColumn): string | number | undefined {
   if (column === 'name') return row.label;
   return column === 'status' ? displayedStatus(row) : row[column];
 }
@@ -79,20 +77,19 @@ function searchedTexts(row: MemberRow, column: RowColumn): readonly string[] {
   return column === 'role' && (shown === 'leader' || shown === 'voter or spare') ? [shown, 'voter'] : [shown];
 }
 
-interface RaftRoles {
-  readonly leader: string;
-  readonly voters: ReadonlySet<string>;
-  readonly learners: ReadonlySet<string>;
-}
-
-function roleOf({ name, tags }: MemberPart, { leader, voters, learners }: RaftRoles): string {
-  if (name === leader) return 'leader';
-  if (voters.has(name)) return 'voter';
-  if (learners.has(name)) return 'learner';
-  const kind = tags[TAG_ROLE] ?? '';
-  // A node that does not know who votes, such as a non-member, can show only the configured role.
-  if (kind === 'voter' && leader === '' && voters.size === 0) return 'voter or spare';
-  return kind === 'voter' ? 'non-voter' : kind === '' ? 'serf agent' : kind;
+function roleText({ role, kind, raft, isRemoved }: MemberPart): string {
+  switch (role) {
+    case 'Leader':
+      return 'leader';
+    case 'Follower':
+      return 'voter';
+    case 'NonVoter':
+      return raft !== '' ? 'learner' : kind === 'voter' && !isRemoved ? 'spare' : 'non-voter';
+    case 'NonMember':
+      return kind === '' ? 'serf agent' : 'non-member';
+    case 'Unknown':
+      return kind === 'voter' ? 'voter or spare' : kind;
+  }
 }
 
 /**

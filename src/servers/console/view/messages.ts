@@ -3,7 +3,10 @@
  * as JSON, so they use only plain types.
  */
 import type { ManagementPermission } from '../../../model/security/access.ts';
-import type { MemberStatus } from '../../../model/gossip/member.ts';
+import type { MemberEntry } from '../../../model/node/member-list.ts';
+
+/** The event that tells a page to read its {@link PageCaller} again. */
+export const ACCESS_EVENT = 'event: access';
 
 /** A state update. Each part that is present is complete and replaces its previous value. */
 export interface ClusterStateMessage {
@@ -34,10 +37,6 @@ export interface NodePart {
   readonly term: number;
   /** The leader's ID, or an empty string if there is none. */
   readonly leader: string;
-  readonly voters: readonly string[];
-  readonly learners: readonly string[];
-  /** The members that do not respond to this node, although gossip still considers them alive. */
-  readonly silent: readonly string[];
   readonly holdsLease: boolean;
   readonly isMoving: boolean;
   readonly waiting: {
@@ -66,16 +65,14 @@ export interface SettingsPart {
   readonly balance?: 'load';
 }
 
-export interface MemberPart {
-  readonly name: string;
-  readonly status: MemberStatus;
+export interface MemberPart extends Omit<MemberEntry, 'gossip'> {
+  /** The gossip address, or an empty string if the member is unknown to gossip. */
   readonly address: string;
-  readonly since: number;
+  /** When the member appeared or, if it is gone, when it was last heard from. It is absent if gossip does not know. */
+  readonly since?: number;
   readonly tags: Readonly<Record<string, string>>;
   /** Set if the member has more tags than are listed. */
   readonly tagsIncomplete?: true;
-  /** Set if the member was removed from the cluster, but is still running. */
-  readonly isRemoved?: true;
 }
 
 export interface MapPart {

@@ -2,8 +2,7 @@
  * The names under which the page shows nodes. People know their machines by host name, so it replaces a generated ID.
  * Labels are only for display: links and requests use the ID.
  */
-import { parseHostName } from '../../../model/node/node-location.ts';
-import { TAG_HOST } from '../../../model/gossip/tags.ts';
+import { buildMemberFacts } from '../../../model/health/member-facts.ts';
 import { GENERATED_ID, ID_IN_TEXT } from '../../../model/text/node-names.ts';
 import type { MemberPart } from './messages.ts';
 
@@ -16,7 +15,7 @@ export interface NodeLabels {
   readonly inText: (text: string) => string;
 }
 
-type Members = readonly Pick<MemberPart, 'name' | 'tags'>[];
+type Members = readonly Pick<MemberPart, 'name' | 'status' | 'tags'>[];
 
 /** Many components need the labels, and a cluster can have thousands of members. */
 const CACHE: WeakMap<Members, NodeLabels> = new WeakMap();
@@ -35,9 +34,14 @@ function labelsById(members: Members): ReadonlyMap<string, string> {
   const ids = new Set(members.map(({ name }) => name.toLowerCase()));
   const hosts = new Map<string, string>();
   const idsByHost = new Map<string, string[]>();
-  for (const { name, tags } of members) {
-    // Any member can publish any text as its host name.
-    const host = parseHostName(tags[TAG_HOST]);
+  // The facts validate the host names, and have the last known one of a voter that gossip has not seen.
+  const listed = members.map(({ name, status, tags }) => ({
+    name,
+    status,
+    isVoter: false,
+    tag: (tag: string) => tags[tag],
+  }));
+  for (const { name, hostName: host } of buildMemberFacts(listed, { node: '', leader: '', clusterId: undefined })) {
     if (host === undefined) continue;
     if (GENERATED_ID.test(name)) hosts.set(name, host);
     const onHost = idsByHost.get(host.toLowerCase()) ?? [];

@@ -1,5 +1,6 @@
 /** Determines what the header, the banner and the shard map show during an outage. */
 import type { Finding } from '../../../model/health/finding.ts';
+import { isRunning } from '../../../model/health/member-facts.ts';
 import { diagnoseCluster } from '../../../model/health/verdict.ts';
 import { toClusterFacts, type ClusterState } from './cluster-state.ts';
 
@@ -31,7 +32,6 @@ export function isLeaderless(clusterState: ClusterState): boolean {
 export function findUnservingOwners(clusterState: ClusterState): readonly boolean[] {
   const owners = clusterState.map?.owners ?? [];
   if (isLeaderless(clusterState)) return owners.map(() => true);
-  const running = clusterState.members.filter(({ status }) => status === 'alive' || status === 'leaving');
-  const names = new Set(running.map(({ name }) => name));
-  return owners.map(({ node }) => !names.has(node) || clusterState.node.silent.includes(node));
+  const running = new Set(clusterState.members.filter(isRunning).map(({ name }) => name));
+  return owners.map(({ node }) => !running.has(node));
 }

@@ -1,7 +1,7 @@
 /** The operator actions for cluster-wide shard placement and for releasing locks. */
 import type { Action } from './action.ts';
 import type { SettingsPart } from './messages.ts';
-import type { ReportedWaiter } from './lock-resources.ts';
+import type { ReportedResource, ReportedWaiter } from './lock-resources.ts';
 import { countText } from './times.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 
@@ -29,7 +29,10 @@ function shardsText({ from, to }: ShardSpan): string {
   return from === to ? `shard ${from}` : `shards ${from} to ${to}`;
 }
 
-function configureShardsAction(change: object, named: Pick<Action, 'name' | 'text' | 'command'>): Action {
+function configureShardsAction(
+  change: object,
+  named: Pick<Action, 'name' | 'text' | 'command' | 'withoutTakers'>,
+): Action {
   return {
     ...named,
     permission: 'operate',
@@ -78,6 +81,10 @@ export function excludeAction(node: string): Action {
     {
       name: 'Exclude',
       text: `Moves all shards from ${node} to other nodes. It receives none until you include it, even if it restarts.`,
+      withoutTakers: {
+        severity: 'warning',
+        text: `No other node can take shards, so ${node} keeps its shards until one can. It then receives none until you include it.`,
+      },
       command: `funkctl shards set --exclude ${shellWord(node)}`,
     },
   );
@@ -127,11 +134,16 @@ export interface PauseParameters {
   readonly forMs: number;
 }
 
-export function pauseAction({ holder, reason, time, forMs }: PauseParameters): Action {
+/** `held` are the active pauses. A holder's second pause would replace its first, so it gets another name instead. */
+export function pauseAction(wanted: PauseParameters, held: readonly { readonly holder: string }[]): Action {
+  const { reason, time, forMs } = wanted;
+  let { holder } = wanted;
+  for (let number = 2; held.some((pause) => pause.holder === holder); number++) holder = `${wanted.holder}-${number}`;
+  const others = held.length === 0 ? '' : ' The other pauses remain, and moves resume when the last one ends.';
   return {
     name: 'Pause moves',
     permission: 'operate',
-    text: `Pauses voluntary shard moves and voter changes, such as those caused by new nodes or changed settings, for ${time}. Shards still move off nodes that fail or are drained.`,
+    text: `Pauses voluntary shard moves and voter changes, such as those caused by new nodes or changed settings, for ${time}.${others} Shards still move off nodes that fail or are drained.`,
     command: `funkctl pause --holder ${shellWord(holder)} --reason ${shellWord(reason)} --for ${time}`,
     method: 'funk.v1.Operations/Pause',
     request: { holder, reason, forMs },
@@ -150,11 +162,16 @@ export function resumeAction(holder: string): Action {
 }
 
 /** Returns the action that releases a resource. `what` describes it, as in `lock invoice-17`. */
-export function releaseAction(what: string, { key, keyBase64, token, by }: ReportedWaiter): Action {
+export function releaseAction(
+  what: string,
+  waiter: ReportedWaiter,
+  resource: Pick<ReportedResource, 'kind' | 'places'>,
+): Action {
+  const { key, keyBase64, token, by } = waiter;
   return {
     name: 'Release',
     permission: 'operate',
-    text: `Takes the ${what} away from ${by || 'its holder'}. The next waiter acquires it immediately. The previous holder is not notified until it renews its lease, and may keep working until then. Its writes carry fencing token ${token}, which is lower than the next holder's.`,
+    text: `Takes the ${what} away from ${by || 'its holder'}. ${afterRelease(waiter, resource)} The previous holder is not notified until it renews its lease, and may keep working until then. Its writes carry fencing token ${token}, which is lower than the next holder's.`,
     command: `funkctl kv del ${shellOperand(key)}`,
     method: 'funk.v1.Kv/Txn',
     request: {
@@ -165,4 +182,13 @@ export function releaseAction(what: string, { key, keyBase64, token, by }: Repor
     },
     unlessSucceeded: 'it has already been released',
   };
+}
+
+function afterRelease(released: ReportedWaiter, { kind, places }: Pick<ReportedResource, 'kind' | 'places'>): string {
+  if (released.standing === 'perhaps') return 'If it is only waiting for a permit, it loses its place instead.';
+  const isShared =
+    kind === 'read-write-lock' && places.some((one) => one.standing === 'has' && one.key !== released.key);
+  return isShared
+    ? 'The other readers keep the lock, and a writer still waits for them.'
+    : 'The next waiter, if there is one, acquires it immediately.';
 }

@@ -1,50 +1,48 @@
 /** Predicts what the removal of a node does to the voters. The leader's rules are in `autopilot-plan.ts`. */
-import { TAG_MIN_VOTERS, TAG_ROLE } from '../../../model/gossip/tags.ts';
-import type { ClusterState } from './cluster-state.ts';
+import { spareVoters, votersOf } from '../../../model/health/cluster-facts.ts';
+import { isRunning, type MemberFacts } from '../../../model/health/member-facts.ts';
+import type { Outlook } from './action.ts';
+import { type ClusterState, toClusterFacts } from './cluster-state.ts';
 
-export interface Outlook {
-  readonly text: string;
-  /** `impossible` means that the action would fail, so the page does not let the user confirm it. */
-  readonly severity: 'notice' | 'warning' | 'impossible';
-}
-
-export function removalOutlook({ node, members }: ClusterState, name: string): Outlook {
-  if (node.voters.length === 0)
+export function removalOutlook(clusterState: ClusterState, name: string): Outlook {
+  const facts = toClusterFacts(clusterState);
+  const { leader } = facts;
+  const voters = votersOf(facts);
+  if (voters.length === 0)
     return {
       severity: 'warning',
       text: "This node does not know the voters. Use a voter's console to see the effect.",
     };
-  if (node.leader === '')
-    return { severity: 'impossible', text: 'A node can be removed only while there is a leader.' };
-  if (name === node.leader)
+  if (leader === '') return { severity: 'impossible', text: 'A node can be removed only while there is a leader.' };
+  if (name === leader)
     return { severity: 'impossible', text: `${name} is the leader. Make it step down first, and then remove it.` };
-  if (!node.voters.includes(name)) return { severity: 'notice', text: 'The voters do not change.' };
-  const running = members.filter(
-    (member) => member.status === 'alive' && !member.isRemoved && !node.silent.includes(member.name),
-  );
-  const rest = node.voters.filter((voter) => voter !== name);
-  const down = rest.filter((voter) => !running.some((member) => member.name === voter));
+  const rest = voters.filter((voter) => voter.name !== name);
+  if (rest.length === voters.length) return { severity: 'notice', text: 'The voters do not change.' };
+  const down = rest.filter((voter) => !isRunning(voter)).map((voter) => voter.name);
   if (2 * down.length >= rest.length)
     return {
       severity: 'impossible',
       text: `The remaining voters would have no quorum. First start or remove ${down.join(' and ')}.`,
     };
-  const remaining = (count: number): string => {
-    const spare = Math.ceil(count / 2) - 1 - down.length;
-    const failures = spare <= 0 ? 'no failure' : spare === 1 ? '1 failure' : `${spare} failures`;
-    return `The cluster will have ${count} ${count === 1 ? 'voter' : 'voters'}, and tolerate ${failures}.`;
-  };
-  if (rest.length % 2 === 1) return { severity: 'notice', text: remaining(rest.length) };
-  if (running.some((member) => member.tags[TAG_ROLE] === 'voter' && !node.voters.includes(member.name)))
+  if (rest.length % 2 === 1) return { severity: 'notice', text: describeVoters(rest) };
+  const others = facts.members.filter((member) => member.name !== name && member.status === 'alive');
+  if (others.some(({ mayVote, isVoter }) => mayVote && !isVoter))
     return { severity: 'notice', text: 'A spare node takes over its vote, unless automatic joining is turned off.' };
-  const others = running.filter((member) => member.name !== name);
-  if (others.some(({ tags }) => Number(tags[TAG_MIN_VOTERS]) >= rest.length))
-    return { severity: 'warning', text: remaining(rest.length) };
-  const followers = rest.filter((voter) => voter !== node.leader);
-  const loser = followers.length === 1 ? `${followers[0]} also loses its vote` : 'another node also loses its vote';
+  if (others.some(({ votersMin = 0 }) => votersMin >= rest.length))
+    return { severity: 'warning', text: describeVoters(rest) };
+  const followers = rest.filter((voter) => voter.name !== leader);
+  const demoted = followers.find(isRunning);
+  const loser = followers.length === 1 ? demoted?.name : 'another node';
   const when = down.length === 0 ? 'although it is healthy' : 'once all voters are running';
+  const remaining = describeVoters(rest.filter((voter) => voter !== demoted));
   return {
     severity: 'warning',
-    text: `The number of voters is kept odd, so ${loser}, ${when}. ${remaining(rest.length - 1)} To prevent this, add a node first.`,
+    text: `The number of voters is kept odd, so ${loser} also loses its vote, ${when}. ${remaining} To prevent this, add a node first.`,
   };
+}
+
+function describeVoters(members: readonly MemberFacts[]): string {
+  const spare = spareVoters({ members });
+  const failures = spare <= 0 ? 'no failure' : spare === 1 ? '1 failure' : `${spare} failures`;
+  return `The cluster will have ${members.length} ${members.length === 1 ? 'voter' : 'voters'}, and tolerate ${failures}.`;
 }

@@ -1,5 +1,5 @@
 /** The actions of the console's Tasks view. */
-import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
+import { shellJson, shellOperands, shellWord } from '../../../model/text/printed-text.ts';
 import type { Action } from './action.ts';
 
 const ACTIONS = {
@@ -21,15 +21,15 @@ export interface TaskValue {
 /** Without a key, the action applies to the whole set. */
 export function taskAction(name: keyof typeof ACTIONS, set: string, key?: string, edit?: TaskValue): Action {
   const [verb, method, text] = ACTIONS[name];
-  const words = [set, key ?? [], edit?.json ?? []].flat();
-  const firstDash = words.findIndex((word) => word.startsWith('-'));
-  const operands = words.map((word, at) => (at === firstDash ? shellOperand(word) : shellWord(word)));
+  const names = [set, key ?? []].flat();
+  const values = edit === undefined ? [] : [edit.json.trimStart()];
+  const operands = shellOperands([...names, ...values], [...names.map(shellWord), ...values.map(shellJson)]);
   const flags = edit === undefined ? [] : [`--expect-revision ${edit.revision}`];
   return {
     name: key === undefined ? `${name} set` : name,
     permission: 'operate',
     text: text.replace('{task}', () => (key === undefined ? `the whole set ${set}` : `the task ${key} of ${set}`)),
-    command: `funkctl tasks ${verb} ${[...flags, ...operands].join(' ')}`,
+    command: `funkctl tasks ${verb} ${[...flags, operands].join(' ')}`,
     method: `funk.v1.Operations/${method}`,
     request: { set, key, [name === 'Save' ? 'configJson' : 'stateJson']: edit?.json, revision: edit?.revision },
     ...((name === 'Delete' || name === 'Reset') && { typed: set }),

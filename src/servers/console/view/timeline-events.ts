@@ -1,7 +1,8 @@
 /** Converts the differences between two cluster states into timeline events. */
 import { TAG_DRAINED } from '../../../model/gossip/tags.ts';
+import { stateWord } from '../../../model/node/member-list.ts';
 import type { MemberPart } from './messages.ts';
-import { emptiedOwners, type ClusterState, type ShardMapState } from './cluster-state.ts';
+import { emptiedOwners, type ClusterState, type ShardMapState, voterNames } from './cluster-state.ts';
 import { countText } from './times.ts';
 
 export interface TimelineEvent {
@@ -50,8 +51,9 @@ function memberLines(before: ClusterState, after: ClusterState): Line[] {
   return [...changes].flatMap(([change, names]) => linesFor(change, names));
 }
 
-function describeStatusChange(old: MemberPart | undefined, { status }: MemberPart): string | undefined {
-  if (status === old?.status) return undefined;
+function describeStatusChange(old: MemberPart | undefined, member: MemberPart): string | undefined {
+  const status = stateWord(member);
+  if (status === (old && stateWord(old))) return undefined;
   if (old === undefined) return status === 'alive' ? 'joined' : undefined;
   return status === 'alive' ? 'rejoined' : status;
 }
@@ -62,6 +64,8 @@ function linesFor(change: string, names: readonly string[]): Line[] {
     failed: 'is down or unreachable',
     left: 'left',
     leaving: 'is leaving',
+    removed: 'was removed from the cluster',
+    unknown: 'is unknown to gossip',
     forgotten: 'was removed from the member list',
   };
   if (names.length <= MEMBERS_MAX) return names.map((name) => [`${name} ${verb[change] ?? change}`, isBad]);
@@ -69,6 +73,8 @@ function linesFor(change: string, names: readonly string[]): Line[] {
     failed: 'are down or unreachable',
     left: 'left',
     leaving: 'are leaving',
+    removed: 'were removed from the cluster',
+    unknown: 'are unknown to gossip',
     forgotten: 'were removed from the member list',
   };
   return [[`${names.length} members ${many[change] ?? change}: ${names.slice(0, 3).join(', ')}, …`, isBad]];
@@ -81,9 +87,11 @@ function leaderLines({ node: old }: ClusterState, { node }: ClusterState): Line[
   return [[`${node.leader} was elected leader in term ${node.term}${place}`, false]];
 }
 
-function voterLines({ node: old }: ClusterState, { node }: ClusterState): string[] {
-  const added = node.voters.filter((name) => !old.voters.includes(name));
-  const removed = old.voters.filter((name) => !node.voters.includes(name));
+function voterLines(before: ClusterState, after: ClusterState): string[] {
+  const old = voterNames(before);
+  const voters = voterNames(after);
+  const added = voters.filter((name) => !old.includes(name));
+  const removed = old.filter((name) => !voters.includes(name));
   return [
     ...(added.length > 0 ? [`Voters added: ${added.join(', ')}`] : []),
     ...(removed.length > 0 ? [`Voters removed: ${removed.join(', ')}`] : []),

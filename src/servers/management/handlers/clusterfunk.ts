@@ -21,15 +21,9 @@ import type { StepDownResponse } from '../../../gen/managepb/StepDownResponse.ts
 import type { NodeView } from '../../../model/node/node-view.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { requireNodeId } from '../arguments.ts';
-import {
-  aliveCount,
-  nodeInfos,
-  NOT_OPERATIONAL,
-  raftStates,
-  requireOperational,
-  shardInfos,
-} from '../clusterfunk-messages.ts';
-import { lookUpEndpoints } from '../endpoint-directory.ts';
+import { aliveCount, nodeInfos, NOT_OPERATIONAL, requireOperational, shardInfos } from '../clusterfunk-messages.ts';
+import { raftStates } from '../../../model/node/member-list.ts';
+import { lookUpEndpoints } from '../../../model/gossip/endpoint-directory.ts';
 import { atLeader } from '../leader-forwarder.ts';
 import { type HandlerContext, reportIfUnexpected } from '../rpc.ts';
 import { SharedResponses } from '../shared-responses.ts';

@@ -81,7 +81,12 @@ async function perform(
   const request = fromKvRequestMessage(message);
   const leaderWaitMs = LEADER_WAIT_FRACTION * remainingMsUntil(deadline);
   const delivery = isRemote === true ? 'streamed' : undefined;
-  const done = await callKv(context, caller, request, { signal, leaderWaitMs, delivery });
+  const done = await callKv(context, caller, request, {
+    signal,
+    leaderWaitMs,
+    delivery,
+    isFromConsole: isRemote !== true,
+  });
   if (isRemote === true && isLargeResult(done.result, done.lists)) return { [done.result.kind]: largeResponse(done) };
   return toKvResponseMessage(request, done);
 }

@@ -1,6 +1,8 @@
 /** Implements the methods of funk.v1.Node for replacing, restarting and backing up nodes. */
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ServerWritableStream } from '@grpc/grpc-js';
+import { RefusedError } from '../../../api/handle-errors.ts';
 import { InvalidRequestError, StreamLimitError } from '../../../api/management/errors.ts';
 import { pacedPieces } from '../../../api/paced-backup.ts';
 import type { AddNodeRequest__Output } from '../../../gen/funk/v1/AddNodeRequest.ts';
@@ -23,6 +25,7 @@ import { requireNodeId } from '../arguments.ts';
 import { requireOperational } from '../clusterfunk-messages.ts';
 import { atLeader, atNode } from '../leader-forwarder.ts';
 import type { HandlerContext, UnaryHandler } from '../rpc.ts';
+import { lacksTakers } from '../shard-plans.ts';
 import type { UnaryCall } from '../unary-call.ts';
 import { orRefusal } from './clusterfunk.ts';
 
@@ -90,10 +93,25 @@ export function stepDown(context: HandlerContext, call: UnaryCall<StepDownReques
 export const drain: UnaryHandler<DrainRequest__Output, DrainResponse> = (context, call) => {
   const { handle, protos } = context;
   return atNode(context, call, protos.node.Drain, async () => {
+    await requireTakers(context, call);
     await handle.ask('drain', {}, call);
     return { nodeId: handle.view().id };
   });
 };
+
+/** A node that has just started, or whose leader has just changed, needs a few lease renewals to become a candidate. */
+const TAKER_CHECKS = 6;
+const TAKER_CHECK_MS = 400;
+
+/** Only the leader knows whether the other nodes accept shards. If none does, the drain would leave them where they are. */
+async function requireTakers(context: HandlerContext, call: UnaryCall<unknown>): Promise<void> {
+  const { id, shardMap } = context.handle.view();
+  if (!shardMap?.owners.some(({ node }) => node === id)) return;
+  for (let checks = 1; await lacksTakers(context, call, [id]); checks++) {
+    if (checks === TAKER_CHECKS) throw new RefusedError('there is no other node to take the shards');
+    await sleep(TAKER_CHECK_MS, undefined, { signal: call.signal });
+  }
+}
 
 export const undrain: UnaryHandler<DrainRequest__Output, DrainResponse> = (context, call) => {
   const { handle, protos } = context;

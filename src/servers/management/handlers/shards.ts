@@ -26,11 +26,11 @@ import { LOAD_MAX, type ShardLoad } from '../../../model/shards/shard-load.ts';
 import { slotOf } from '../../../model/shards/shard-map.ts';
 import { explainNoMap } from '../../../model/text/no-map-text.ts';
 import { encodeShardDistribution } from '../../../wire/sharding/clusterfunk-map.ts';
-import { requireNodeId } from '../arguments.ts';
 import { atLeader } from '../leader-forwarder.ts';
+import { lacksTakers, planAtLeader } from '../shard-plans.ts';
 import { shardMapMessage } from '../node-messages.ts';
 import type { HandlerContext } from '../rpc.ts';
-import { parseSettingsChange, planMessage, ruleWarnings, settingsMessage } from '../shard-messages.ts';
+import { parseSettingsChange, ruleWarnings, settingsMessage } from '../shard-messages.ts';
 import { AGES_VALID_MS, SharedResponses } from '../shared-responses.ts';
 import type { UnaryCall } from '../unary-call.ts';
 
@@ -167,20 +167,7 @@ export function planShards(
   context: HandlerContext,
   call: UnaryCall<PlanShardsRequest__Output>,
 ): Promise<PlanShardsResponse> {
-  const { handle, protos } = context;
-  const { without, joined, change } = call.request;
-  const request = {
-    without: without.map(requireNodeId),
-    joined: joined.map(requireNodeId),
-    change: parseSettingsChange(change),
-  };
-  return atLeader(
-    context,
-    call,
-    protos.node.PlanShards,
-    async (): Promise<PlanShardsResponse> =>
-      planMessage(await handle.ask('planShards', { question: request }, call), handle.view().id),
-  );
+  return planAtLeader(context, call);
 }
 
 /** Implements funk.v1 ConfigureShards, which changes the shard placement settings. */
@@ -198,6 +185,8 @@ export function configureShards(
     const badCount = mayWarn ? shardCountWarning(change.resize.to, settings.shardCount) : undefined;
     if (badCount !== undefined)
       warnings.push(`${badCount}. To cancel this resize, run \`funkctl shards resize --abort\`.`);
+    if ((change.exclude ?? []).length > 0 && (await lacksTakers(context, call, [])))
+      warnings.push('No other node can take shards, so the excluded nodes keep theirs until one can.');
     return { leaderId: view.id, settings: settingsMessage(settings), warnings };
   });
 }

@@ -12,7 +12,7 @@ import { certificateTime } from '../../../io/tls/certificate-time.ts';
 import { memberFactsOf } from '../../../model/health/member-facts.ts';
 import { observedProblems } from '../../../model/health/verdict.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import { lookUpEndpoints } from '../endpoint-directory.ts';
+import { lookUpEndpoints } from '../../../model/gossip/endpoint-directory.ts';
 import { memberMessages, statusMessage } from '../node-messages.ts';
 import type { HandlerContext } from '../rpc.ts';
 import { AGES_VALID_MS, SharedResponses, withOwnFields } from '../shared-responses.ts';

@@ -35,6 +35,8 @@ export interface Page {
   on(event: 'pageerror', listener: (error: Error) => void): void;
   on(event: 'dialog', listener: (dialog: { message(): string; dismiss(): Promise<void> }) => void): void;
   on(event: 'request', listener: (request: { url(): string }) => void): void;
+  screenshot(options: { readonly path: string }): Promise<unknown>;
+  url(): string;
   route(url: string, handler: (route: { fulfill(response: object): Promise<void> }) => unknown): Promise<void>;
   unroute(url: string): Promise<void>;
   waitForURL(url: string): Promise<void>;
@@ -44,6 +46,8 @@ interface Context {
   newCDPSession(page: Page): Promise<DebugSession>;
   newPage(): Promise<Page>;
   setDefaultTimeout(ms: number): void;
+  /** Sets what the user enters when the browser next prompts for a login. */
+  setHTTPCredentials(login: Login): Promise<void>;
 }
 
 interface DebugSession {
@@ -96,6 +100,18 @@ export async function openPage(browser: Browser, url: string, login?: Login): Pr
   const page = await context.newPage();
   await page.goto(url);
   return page;
+}
+
+/** Opens an action's dialog, confirms it, and closes it when it shows the outcome. */
+export async function perform(page: Page, action: string, outcome: string | RegExp = 'Done.'): Promise<void> {
+  await page.getByRole('button', { name: `${action}…`, exact: true }).click();
+  await confirm(page, action, outcome);
+}
+
+export async function confirm(page: Page, action: string, outcome: string | RegExp = 'Done.'): Promise<void> {
+  await page.getByRole('button', { name: action, exact: true }).click();
+  await page.getByText(outcome).waitFor();
+  await page.getByRole('button', { name: 'Close', exact: true }).click();
 }
 
 /** Presses Tab until the element has focus. */

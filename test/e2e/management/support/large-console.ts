@@ -39,7 +39,6 @@ export async function largeConsole(
     files: new PageFiles(),
     version: '1.2.3',
     wall: () => Date.now(),
-    reach: () => Promise.resolve(true),
     callManagement: () => Promise.resolve({ kind: 'done', response: { status: STATUS } }),
     storeFor: () => new FakeAuthStore(),
     ...options,

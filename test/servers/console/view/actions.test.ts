@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
-import type { Action } from '../../../../src/servers/console/view/action.ts';
+import type { Action, CallAction } from '../../../../src/servers/console/view/action.ts';
 import { actionsFor, weightAction } from '../../../../src/servers/console/view/actions.ts';
 import { toMemberRows } from '../../../../src/servers/console/view/member-rows.ts';
 import {
@@ -27,7 +27,7 @@ import { shellWord } from '../../../../src/model/text/printed-text.ts';
 
 const view = fakeView({ id: 'n1', leader: 'n1' });
 const [row] = toMemberRows(pictureOf(view));
-const facts = pictureOf({ ...view, shardSettings: DEFAULT_SHARD_SETTINGS }).node;
+const facts = pictureOf({ ...view, shardSettings: DEFAULT_SHARD_SETTINGS });
 const DRAINED = { shards: 0, tags: { 'fn.drained': 'yes' } };
 const caller = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
 const READS = ['planShards', 'copy'];
@@ -55,7 +55,10 @@ describe('console actions', () => {
     const reason = "Ann's new switch; rack 2";
     const actions: readonly Action[] = [
       ...actionsFor(row, facts),
-      ...actionsFor({ ...row, ...DRAINED }, { ...facts, permit: { holder: 'n1', node: 'n1' } }),
+      ...actionsFor(
+        { ...row, ...DRAINED },
+        { ...facts, node: { ...facts.node, permit: { holder: 'n1', node: 'n1' } } },
+      ),
       weightAction('n2', 0.5),
       defaultWeightAction('n2'),
       includeAction('n2'),
@@ -64,10 +67,10 @@ describe('console actions', () => {
       resizeAction(200),
       endResizeAction('done', 200),
       endResizeAction('abort', 200),
-      pauseAction({ holder: 'ann b', reason, time: '2h', forMs: 7_200_000 }),
+      pauseAction({ holder: 'ann b', reason, time: '2h', forMs: 7_200_000 }, []),
       resumeAction('ann b'),
     ];
-    for (const { name, command, method, request } of actions) {
+    for (const { name, command, method, request } of actions as CallAction[]) {
       // Split the command into arguments with a real shell.
       const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' });
       const [program, ...args] = words.trimEnd().split('\n');
@@ -90,10 +93,11 @@ describe('console actions', () => {
     const change = (method: string, request: object) => node.server.callLocally({ method, request, caller });
     await change('funk.v1.Kv/Put', put);
     const told = { key: 'a/.lock/x/5-1', keyBase64: put.key.toString('base64'), standing: 'has', by: 'w1' } as const;
-    const late = releaseAction('lock x', { ...told, token: 9 });
-    const now = releaseAction('lock x', { ...told, token: 2 });
+    const late = releaseAction('lock x', { ...told, token: 9 }, { kind: 'lock', places: [] });
+    const now = releaseAction('lock x', { ...told, token: 2 }, { kind: 'lock', places: [] });
     assert.equal(now.command, 'funkctl kv del a/.lock/x/5-1');
-    const succeeded = async ({ method, request }: Action): Promise<unknown> => {
+    const succeeded = async (action: Action): Promise<unknown> => {
+      const { method, request } = action as CallAction;
       const answer = await change(method, request);
       return answer.kind === 'done' && (answer.response as { readonly succeeded: boolean }).succeeded;
     };
@@ -107,8 +111,11 @@ describe('console actions', () => {
   });
 
   it('offer to include an excluded node, but not to undrain it', () => {
-    assert.ok(row !== undefined && facts.settings !== null);
-    const actions = actionsFor({ ...row, shards: 0 }, { ...facts, settings: { ...facts.settings, excluded: ['n1'] } });
+    assert.ok(row !== undefined && facts.node.settings !== null);
+    const actions = actionsFor(
+      { ...row, shards: 0 },
+      { ...facts, node: { ...facts.node, settings: { ...facts.node.settings, excluded: ['n1'] } } },
+    );
     assert.deepEqual(
       actions.map(({ name }) => name),
       ['Include', 'Step down', 'Acquire restart permit', 'Remove'],

@@ -1,13 +1,10 @@
 /** Tests the path from a node's view, through the messages to the console, to the console's cluster state. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import {
-  toClusterFacts,
-  shardAt,
-  shardsByOwner,
-  withMessage,
-} from '../../../../src/servers/console/view/cluster-state.ts';
+import { toClusterFacts, shardAt, shardsByOwner } from '../../../../src/servers/console/view/cluster-state.ts';
+import { shardTotalText } from '../../../../src/servers/console/view/summary.ts';
 import { diagnoseCluster } from '../../../../src/model/health/verdict.ts';
+import { shardCounts } from '../../../../src/model/shards/shard-map.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
 import { fakePicture, pictureOf } from './cluster-states.ts';
 
@@ -18,7 +15,7 @@ describe("the console's cluster state", () => {
     const picture = pictureOf({ ...fakeView({ id: 'n1', leader: 'n1' }), shardMap: map });
     const shown = picture.map;
     assert.ok(shown !== undefined);
-    assert.deepEqual(shown.counts, [100, 100, 100]);
+    assert.deepEqual(shardCounts(shown), [100, 100, 100]);
     assert.deepEqual(shardAt(shown, 4), { shard: 4, owner: 'n2', epoch: 9_000_000_000_000, standbys: ['n3'] });
     assert.equal(shardAt(shown, 300), undefined);
   });
@@ -38,14 +35,14 @@ describe("the console's cluster state", () => {
     assert.equal(diagnoseCluster(facts)[0].severity, 'fault');
   });
 
-  it('reports a leader failure and its impact before gossip detects it', () => {
-    const before = fakePicture({ id: 'n1', leader: 'n2', shardCount: 99 });
-    const between = withMessage(before, { now: 1, wall: 1, node: { ...before.node, leader: '' } });
-    const after = withMessage(between, { now: 2, wall: 2, node: { ...before.node, leader: 'n3', silent: ['n2'] } });
-    assert.deepEqual(after && diagnoseCluster(toClusterFacts(after)).map(({ text }) => text), [
-      '33 of 99 shards are not served. They are owned by n2.',
-      'n2 (10.0.0.2) is down or unreachable. The cluster cannot tolerate another voter failure.',
-    ]);
+  it('counts the old and the new shards during a resize', () => {
+    const members = [{ name: 'n1' }, { name: 'n2', status: 'failed' as const }, { name: 'n3' }];
+    const shardMap = { ...fakeShardMap(['n1', 'n2'], 300), shardCount: 100, nextShardCount: 200 };
+    const picture = pictureOf({ ...fakeView({ id: 'n1', leader: 'n1', members }), shardMap });
+    const map = picture.map ?? assert.fail();
+    assert.match(diagnoseCluster(toClusterFacts(picture))[0].text, /^150 of 300 shards are not served/);
+    assert.equal(shardTotalText(map), '300 old and new shards');
+    assert.equal(shardAt(map, 100), undefined);
   });
 
   it('counts a voter that is unknown to gossip as lost', () => {

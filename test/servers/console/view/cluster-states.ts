@@ -13,7 +13,6 @@ export function pictureOf(view: NodeView): ClusterState {
     handle: new FakeNodeHandle(view),
     reportFailure: failTest,
     wall: () => WALL,
-    reach: () => Promise.resolve(true),
     facts: () => ({ version: '1.2.3', certificate: null }),
   });
   let picture: ClusterState | undefined;

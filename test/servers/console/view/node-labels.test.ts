@@ -10,8 +10,14 @@ const A = '3fa9c0de11223344';
 const B = '3fa9c1ff55667788';
 const C = 'b70e5d2a99aabbcc';
 
-const membersOn = (hosts: Readonly<Record<string, string>>): { name: string; tags: Record<string, string> }[] =>
-  Object.entries(hosts).map(([name, host]) => ({ name, tags: host === '' ? {} : { 'fn.host': host } }));
+const membersOn = (
+  hosts: Readonly<Record<string, string>>,
+): { name: string; status: 'alive'; tags: Record<string, string> }[] =>
+  Object.entries(hosts).map(([name, host]) => ({
+    name,
+    status: 'alive',
+    tags: host === '' ? {} : { 'fn.host': host },
+  }));
 const shown = (hosts: Readonly<Record<string, string>>): string[] =>
   Object.keys(hosts).map(nodeLabels(membersOn(hosts)).of);
 
@@ -52,7 +58,7 @@ describe('node labels', () => {
     assert.deepEqual(found(''), [C, B, A]);
     for (const text of ['pi1', 'name:pi1', 'b70e', `name:${C}`]) assert.deepEqual(found(text), [C], text);
     assert.equal(
-      actionsFor(rows[0] ?? assert.fail(), { settings: null, voters: [], permit: null }).at(-1)?.command,
+      actionsFor(rows[0] ?? assert.fail(), fakePicture({ id: A, leader: A, members })).at(-1)?.command,
       `funkctl node rm ${C}`,
     );
   });

@@ -1,9 +1,10 @@
 /** Lists the endpoints that members publish in `ep.*` tags, including any aliases for those tags. */
-import { parseEndpointTag, resolveEndpointTag } from '../../model/endpoint.ts';
-import { type EndpointHealth, endpointHealth } from '../../model/gossip/endpoint-health.ts';
-import type { MemberStatus } from '../../model/gossip/member.ts';
-import type { MemberView } from '../../model/node/node-view.ts';
-import { ENDPOINT_ALIASES, TAG_SERVICE_NAME } from '../../model/gossip/tags.ts';
+import { parseEndpointTag, resolveEndpointTag } from '../endpoint.ts';
+import { type EndpointHealth, endpointHealth } from './endpoint-health.ts';
+import type { Member, MemberStatus } from './member.ts';
+import { ENDPOINT_ALIASES, TAG_SERVICE_NAME } from './tags.ts';
+
+type Publisher = Pick<Member, 'name' | 'status' | 'tags'> & { readonly address: { readonly host: string } };
 
 export interface DirectoryEntry {
   readonly node: string;
@@ -24,7 +25,7 @@ export interface DirectoryQuery {
 }
 
 /** Returns the matching endpoints, sorted by node and then by name. */
-export function lookUpEndpoints(members: readonly MemberView[], query: DirectoryQuery): readonly DirectoryEntry[] {
+export function lookUpEndpoints(members: readonly Publisher[], query: DirectoryQuery): readonly DirectoryEntry[] {
   return members
     .filter((member) => query.members === 'all' || member.status === 'alive')
     .flatMap((member) => entriesOf(member))
@@ -33,11 +34,11 @@ export function lookUpEndpoints(members: readonly MemberView[], query: Directory
 }
 
 /** Returns the address that `member` publishes under `name` or its alias, or an empty string if there is none. */
-export function endpointOf(member: MemberView, name: string): string {
+export function endpointOf(member: Publisher, name: string): string {
   return member.tags.get(name) ?? member.tags.get(ENDPOINT_ALIASES[name] ?? '') ?? '';
 }
 
-function entriesOf(member: MemberView): DirectoryEntry[] {
+function entriesOf(member: Publisher): DirectoryEntry[] {
   const published = [...member.tags.keys()].filter((tag) => tag.startsWith('ep.'));
   const aliases = Object.entries(ENDPOINT_ALIASES).filter(
     ([alias, tag]) => !member.tags.has(alias) && member.tags.has(tag),
@@ -55,7 +56,7 @@ function entriesOf(member: MemberView): DirectoryEntry[] {
   return [...published.map((name) => entry(name, '')), ...aliases.map(([alias, tag]) => entry(alias, tag))];
 }
 
-function healthOf(member: MemberView, name: string): DirectoryEntry['health'] {
+function healthOf(member: Publisher, name: string): DirectoryEntry['health'] {
   if (member.status !== 'alive') return 'inactive';
   if (parseEndpointTag(endpointOf(member, name), member.address.host) === undefined) return 'invalid';
   return endpointHealth((tag) => member.tags.get(tag));

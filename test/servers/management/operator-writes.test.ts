@@ -1,0 +1,75 @@
+/** Tests that forced releases and all other changes from the console are audited, and applications' writes are not. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
+import { indexByMethod, type MethodPolicy, METHODS } from '../../../src/api/management/methods.ts';
+import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
+import type { KvMutation, LeaseId } from '../../../src/model/kv/kv.ts';
+import { prefixRange } from '../../../src/model/kv/prefix-range.ts';
+import { callKv } from '../../../src/servers/management/guarded-kv.ts';
+import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+
+const LEASE = String(0x694d_77aa_9e38) as LeaseId;
+const deleting = (key: string) => ({ kind: 'delete', key: utf8(key), rangeEnd: EMPTY_BYTES, prevKv: false }) as const;
+
+/** Returns the audit records and the events that a write causes, in a store whose keys all have {@link LEASE}. */
+async function recordsOf(mutation: KvMutation, isFromConsole = false): Promise<string[]> {
+  const records: string[] = [];
+  const kv = { key: EMPTY_BYTES, value: EMPTY_BYTES, createRevision: 2, modRevision: 2, version: 1, lease: LEASE };
+  const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }), {
+    kv: ({ request }) => ({
+      kind: 'done',
+      revision: 3,
+      result:
+        request.kind === 'read'
+          ? { kind: 'range', kvs: [kv], count: 1, more: false }
+          : { kind: 'delete', deleted: 1, prevs: [] },
+    }),
+  });
+  const context: Parameters<typeof callKv>[0] = {
+    handle,
+    access: { ...OPEN_ACCESS, isEnforced: true, record: (_, method) => void records.push(method) },
+    history: { note: ({ text }) => void records.push(text), read: () => Promise.resolve([]) },
+  };
+  const caller = { address: '127.0.0.1:5', identity: undefined } as Parameters<typeof callKv>[1];
+  await callKv(context, caller, { kind: 'mutate', mutation, session: undefined }, { isFromConsole });
+  return records;
+}
+
+it('records the forced release of every kind of lock', async () => {
+  for (const [mutation, kind] of [
+    [deleting('shop/.lock/x/5-1'), 'lock'],
+    [deleting('shop/.read-write-lock/x/read/5-1'), 'read-write-lock'],
+    [deleting('shop/.schedule/x/running'), 'schedule'],
+    [deleting('jobs/694d77aa9e38'), 'etcd lock'],
+    ...['shop/.election/x/', 'shop/.election/x', 'shop/.election/'].map(
+      (prefix) => [{ ...deleting(''), ...prefixRange(utf8(prefix)) }, 'election'] as const,
+    ),
+  ] as const)
+    assert.deepEqual(await recordsOf(mutation), [
+      `funk.v1.Kv/Delete (force-release: ${kind})`,
+      `force-release: ${kind}`,
+    ]);
+});
+
+it('audits a change of a dead letter, and any write from the console', async () => {
+  const txn = (key: string): KvMutation => ({ kind: 'txn', compares: [], success: [deleting(key)], failure: [] });
+  assert.deepEqual(await recordsOf(txn('shop/.queue/q/failed/1')), ['funk.v1.Kv/Txn (retry or remove a dead letter)']);
+  assert.deepEqual(await recordsOf(txn('shop/open'), true), ['funk.v1.Kv/Txn']);
+});
+
+it("does not record an application's own deletions", async () => {
+  for (const key of ['shop/open', 'files/a.txt', 'sessions/3fa9c0de11223344', 'shop/.schedule/x/next'])
+    assert.deepEqual(await recordsOf(deleting(key)), [], key);
+});
+
+it('leaves no other change that the console can make out of the audit log', () => {
+  const unaudited = [...indexByMethod<MethodPolicy>(METHODS)].filter(
+    ([, { console, mutates, permission, isRoutine }]) =>
+      console && mutates && (isRoutine || !['operate', 'admin'].includes(permission)),
+  );
+  assert.deepEqual(
+    unaudited.map(([method]) => method),
+    ['funk.v1.Kv/Txn'],
+  );
+});
