@@ -2,6 +2,7 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
+import { runHosted } from '../../cmd/funkctl-program.ts';
 import { skipWithout } from '../../peers/peer.ts';
 import { freshClusterName, type NodeProcess, Scratch } from '../support/node-process.ts';
 import {
@@ -79,16 +80,26 @@ describe('the console of a cluster with one shard owner', { skip: skipWithout('c
       pauses.map(({ endsInMs }) => Math.round(endsInMs / 3_600_000)).sort((a, b) => a - b),
       [2, 8],
     );
+    const address = await first.endpoint('ep.clusterfunk.management');
+    const { err } = await runHosted(['-e', address, 'pause', '--holder', 'console', '--reason', 'x', '--for', '15m']);
+    assert.match(err, /replaces a longer pause .*all night/);
   });
 
   it("shows the services' addresses", async () => {
     await page.goto(`${url}/#/services`);
     await page.locator(`.endpoints dd:has-text("${await first.endpoint('ep.http')}")`).waitFor();
-    await page.screenshot({ path: '/tmp/con/services.png' });
     assert.deepEqual(await accessibilityFaults(page), []);
+  });
+
+  it('looks up the key #42 and a binary key as funkctl does', async () => {
     await page.goto(`${url}/#/`);
-    await page.getByLabel('Find the owner of a key').fill('#42');
-    await page.screenshot({ path: '/tmp/con/overview.png' });
+    const address = await first.endpoint('ep.clusterfunk.management');
+    for (const [type, key, ...flags] of [['Text', '#42'], ['Bytes', '00ff2a', '--hex']] as const) {
+      const { out } = await runHosted(['-e', address, '--json', 'owner', key, ...flags]);
+      await page.getByRole('radio', { name: type }).click();
+      await page.getByLabel('Find the owner of a key').fill(key);
+      await page.getByText(`Shard ${(JSON.parse(out) as { shard: number }).shard}, owned by n1`).waitFor();
+    }
   });
 
   it('shows a removed node that still runs as removed', async () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { readCredentials } from '../../../src/io/tls/credential-file.ts';
+import { credentialsDirectory, readCredentials } from '../../../src/io/tls/credential-file.ts';
 import { coordination } from '../../../src/recipes.ts';
 import { skipWithout } from '../../peers/peer.ts';
 import { freePort } from '../../support/ports.ts';
@@ -31,7 +31,6 @@ async function saveDraft(page: Page, cluster: OperatedCluster, draft: string): P
   assert.doesNotMatch(page.url(), /drafts/);
   await cluster.expect('tasks show checks site-000000', /running/);
   await page.getByRole('button', { name: 'Save…' }).click();
-  await page.screenshot({ path: '/tmp/con/save.png' });
   await confirm(page, 'Save', /^Done/);
   assert.ok((await cluster.ctl('tasks show checks site-000000')).includes(JSON.stringify(JSON.parse(draft))));
 }
@@ -93,7 +92,7 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
       const page = await openPage(browser, `https://${addresses[0]}/#/locks`, await tokenOf('cid', 'admin'));
       const [, endpoint = ''] =
         /^n1\..*\.ep\.client=(\S+)$/m.exec(await cluster.ctl('endpoints --format namevalue')) ?? [];
-      const credentials = readCredentials(join(cluster.directory, 'root', 'funknode')).credentials[0] ?? assert.fail();
+      const credentials = readCredentials(credentialsDirectory({ XDG_CONFIG_HOME: join(cluster.directory, 'root') })).credentials[0] ?? assert.fail();
       await using shared = coordination(endpoint, { namespace: 'shop', credentials });
       await shared.lock('report');
       await perform(page, 'Release');
@@ -120,7 +119,7 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
       const proxy = `127.0.0.1:${await freePort()}`;
       await using _nginx = startNginx(`upstream nodes { server ${second}; server ${addresses[2]} backup; }
         server { listen ${proxy}; ${guideLocation('https://nodes')} }`);
-      await until('nginx listens', () =>
+      await until('nginx reaches a node', () =>
         fetch(`http://${proxy}/healthz`).then(
           ({ ok }) => ok,
           () => false,

@@ -44,7 +44,7 @@ describe('the timeline between two cluster states', () => {
     const failed = (names: readonly string[]): NodeView['members'] =>
       view.members.map((member) => (names.includes(member.name) ? { ...member, status: 'failed' } : member));
     assert.deepEqual(linesAfter({ members: failed(['n3']) }), ['n3 is down or unreachable']);
-    const others = Array.from({ length: 40 }, (_, at) => ({ ...view.members[0], name: `w${at}` }));
+    const others = Array.from({ length: 40 }, (_, at) => ({ ...view.members[0], name: `w${at}`, raft: '' }));
     assert.deepEqual(linesAfter({ members: [...view.members, ...others] as NodeView['members'] }), [
       '40 members joined: w0, w1, w10, …',
     ]);
