@@ -59,6 +59,7 @@ for (const secure of [false, true])
       const all = (await json('list')).queues;
       const first = { namespace: 'team/z', name: '0', waiting: 1, active: 0, delayed: 0, failed: 0 };
       assert.deepEqual([all.length, all[2]], [122, first]);
+      assert.match((await queues('list', 'idle')).err, /An empty queue is not stored, so it is not listed/);
     });
 
     it('lists dead letters in pages, and escapes their text', async () => {

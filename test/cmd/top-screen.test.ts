@@ -69,6 +69,17 @@ describe('funkctl top', () => {
     assert.match(text, /\nn2 +Follower +alive +a +100 +█{20}/);
   });
 
+  it('does not say that a voter can fail while there is no leader, and calls a removed node removed', () => {
+    const text = shown(
+      stateAfter(
+        { kind: 'status', status: { ...status, leaderId: '' } },
+        { kind: 'member', member: { ...member('n3'), isRemoved: true } },
+      ),
+    );
+    assert.match(text, /no leader \| 3 voters \|/);
+    assert.match(text, /\nn3 +Follower +removed/);
+  });
+
   it('lists dead nodes first, shows recent events, and keeps live nodes as fallbacks', () => {
     const state = stateAfter({ kind: 'member', member: member('n3', 'failed') });
     const text = shown(state, 14);

@@ -94,7 +94,10 @@ describe('the console of a cluster with one shard owner', { skip: skipWithout('c
   it('looks up the key #42 and a binary key as funkctl does', async () => {
     await page.goto(`${url}/#/`);
     const address = await first.endpoint('ep.clusterfunk.management');
-    for (const [type, key, ...flags] of [['Text', '#42'], ['Bytes', '00ff2a', '--hex']] as const) {
+    for (const [type, key, ...flags] of [
+      ['Text', '#42'],
+      ['Bytes', '00ff2a', '--hex'],
+    ] as const) {
       const { out } = await runHosted(['-e', address, '--json', 'owner', key, ...flags]);
       await page.getByRole('radio', { name: type }).click();
       await page.getByLabel('Find the owner of a key').fill(key);

@@ -59,7 +59,6 @@ describe('the console during an outage', { skip: skipWithout('chromium') || skip
     await fact(page, 'Live members', '1 down: pc3');
     await page.getByRole('link', { name: 'Members', exact: true }).click();
     await page.getByRole('row', { name: /^pc3 unknown voter 0 / }).waitFor();
-    await page.screenshot({ path: '/tmp/con/members.png' });
     await lan.expect(1, 'members', new RegExp(`^${id} .*Follower .*unknown`, 'm'));
     await page.getByRole('link', { name: 'pc3', exact: true }).click();
     await page.getByRole('button', { name: 'Remove…' }).click();

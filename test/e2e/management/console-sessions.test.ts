@@ -92,7 +92,9 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
       const page = await openPage(browser, `https://${addresses[0]}/#/locks`, await tokenOf('cid', 'admin'));
       const [, endpoint = ''] =
         /^n1\..*\.ep\.client=(\S+)$/m.exec(await cluster.ctl('endpoints --format namevalue')) ?? [];
-      const credentials = readCredentials(credentialsDirectory({ XDG_CONFIG_HOME: join(cluster.directory, 'root') })).credentials[0] ?? assert.fail();
+      const credentials =
+        readCredentials(credentialsDirectory({ XDG_CONFIG_HOME: join(cluster.directory, 'root') })).credentials[0] ??
+        assert.fail();
       await using shared = coordination(endpoint, { namespace: 'shop', credentials });
       await shared.lock('report');
       await perform(page, 'Release');

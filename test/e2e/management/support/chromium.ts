@@ -35,7 +35,6 @@ export interface Page {
   on(event: 'pageerror', listener: (error: Error) => void): void;
   on(event: 'dialog', listener: (dialog: { message(): string; dismiss(): Promise<void> }) => void): void;
   on(event: 'request', listener: (request: { url(): string }) => void): void;
-  screenshot(options: { readonly path: string }): Promise<unknown>;
   url(): string;
   route(url: string, handler: (route: { fulfill(response: object): Promise<void> }) => unknown): Promise<void>;
   unroute(url: string): Promise<void>;
