@@ -68,6 +68,7 @@ const PUBLIC = [
   'src/tasks.ts',
   'src/testing.ts',
   'src/api/queue-counts.ts',
+  'src/api/dead-letter-changes.ts',
   'src/base/backoff.ts',
   'src/base/closest-name.ts',
   'src/base/placeholders.ts',

@@ -1,4 +1,5 @@
 /** Tests that the actions' descriptions and commands are true in the cases that differ from the usual one. */
+// Command: npm run test:real
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { it } from 'node:test';
