@@ -12,7 +12,7 @@ import { certificateTime } from '../../../io/tls/certificate-time.ts';
 import { memberFactsOf } from '../../../model/health/member-facts.ts';
 import { observedProblems } from '../../../model/health/verdict.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import { lookUpEndpoints } from '../endpoint-directory.ts';
+import { lookUpEndpoints } from '../../../model/gossip/endpoint-directory.ts';
 import { atNode } from '../leader-forwarder.ts';
 import { loadProtos } from '../../../api/management/protos.ts';
 import { memberMessages, statusMessage } from '../node-messages.ts';
