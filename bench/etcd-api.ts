@@ -24,7 +24,7 @@ import {
 import { LeanClient } from './lib/lean-client.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
-import { medianOf, print, printHead } from './lib/report.ts';
+import { medianOf, print, printHead, record } from './lib/report.ts';
 import { parseOptions } from './lib/options.ts';
 
 const WARM_MS = 500;
@@ -139,7 +139,10 @@ await inOwnNetwork(async () => {
       for (const [at, { name }] of servers.entries()) {
         const all = figures[at] as Figures[];
         const perSecond = median(all, (one) => one.perSecond);
-        const shape = `${op.name} ${clients}/${connections === 1 ? '1' : 'many'}`.padEnd(14) + name.padEnd(10);
+        const cell = `${op.name} ${clients}/${connections === 1 ? '1' : 'many'}`;
+        record(`${cell}, ${name}`, perSecond);
+        record(`${cell}, ${name}, p99`, ...all.map(({ p99 }) => p99));
+        const shape = cell.padEnd(14) + name.padEnd(10);
         const delays = `p50 ${median(all, (one) => one.p50).toFixed(2)} p99 ${median(all, (one) => one.p99).toFixed(2)} ms`;
         const cpu = `cpu ${median(all, (one) => one.nodesUs).toFixed(0)} us`;
         const errors = all.reduce((sum, one) => sum + one.errors, 0);

@@ -6,19 +6,21 @@
  */
 import { openBuild } from '../test/compat/build.ts';
 import { ROOT } from '../test/tools/source-tree.ts';
-import { type Row, ROWS } from './features/rows.ts';
+import { label, PUBLISHED_ROWS, type Row, ROWS } from './features/rows.ts';
 import { startSystems, type Worker } from './features/systems.ts';
 import type { Sample } from './features/trial.ts';
 import type { Side } from './features/worker.ts';
 import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { computeSpread, print, printHead } from './lib/report.ts';
+import { computeSpread, print, printHead, record } from './lib/report.ts';
 
 const WORST_ROWS = 10;
 
 const flags = parseOptions({
-  rows: { text: 'a comma-separated list of filters; a row runs if it has all the words of one filter (all)' },
+  rows: {
+    text: '"published", or a comma-separated list of filters; a row runs if it has all the words of one filter (all)',
+  },
   rounds: { fallback: 3, least: 1, most: 20 },
   'cell-ms': { fallback: 300, least: 50, most: 5_000 },
   'warm-ms': { fallback: 4_000, least: 50, most: 20_000 },
@@ -36,11 +38,8 @@ interface Result {
   readonly toBeside: number;
 }
 
-function label({ name, through, callers }: Row): string {
-  return `${name}, ${through}, ${callers} ${callers === 1 ? 'caller' : 'callers'}`;
-}
-
 function isSelected(row: Row): boolean {
+  if (flags.rows === 'published') return PUBLISHED_ROWS.includes(row);
   const text = `${row.name} ${row.through} ${row.callers}`.toLowerCase();
   const filters = flags.rows.toLowerCase().split(',');
   return filters.some((filter) => filter.split(' ').every((word) => text.includes(word)));
@@ -84,6 +83,8 @@ function report(row: Row, [ours = [], peer = [], beside]: readonly Sample[][]): 
   const result = { row, toPeer: ratio(row, ours, peer), toBeside: ratio(row, ours, beside ?? []) };
   const values = (samples: readonly Sample[]): number[] => samples.map(({ value }) => value);
   const figure = (samples: readonly Sample[]): string => formatMedian(values(samples), row.isHeap ? ' B' : '/s');
+  record(`${label(row)}, funknode`, ...values(ours));
+  record(`${label(row)}, peer`, ...values(peer));
   const cpu = [ours, peer].map((samples) => samples.flatMap(({ cpuUs }) => cpuUs ?? []));
   printCells([
     ...[row.name, row.through, row.callers, figure(ours), row.peer.name, figure(peer), formatRatio(result.toPeer)],

@@ -10,7 +10,7 @@ import { Hosts } from './gossip/hosts.ts';
 import { GOSSIP_PORTS, type Interface, Members } from './gossip/members.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork, isOwnNetwork } from './lib/own-network.ts';
-import { computeSpread, load, print, printHead } from './lib/report.ts';
+import { computeSpread, load, print, printHead, record } from './lib/report.ts';
 
 const flags = parseOptions({
   hosts: { fallback: 10, least: 3, most: 50 },
@@ -36,6 +36,7 @@ function note(row: string, { side }: Members, value: number): void {
   const values = rows.get(row) ?? { funknode: [], serf: [] };
   rows.set(row, values);
   values[side].push(value);
+  record(`${row}, ${side}`, value);
 }
 
 /** Calls `cause`, and returns the time until all members but `at` have reported `sighting`. */
@@ -125,6 +126,7 @@ function printRows(sides: readonly Members[]): void {
     const ratio = computeSpread(serf).median / computeSpread(funknode).median;
     print(`| ${row} | ${cell(funknode)} | ${cell(serf)} | ${ratio.toFixed(1)} |`);
   }
+  for (const { side, falseFailures } of sides) record(`false failures, ${side}`, falseFailures);
   print(`false failures: ${sides.map(({ side, falseFailures }) => `${side} ${falseFailures}`).join(', ')}`);
   print(`# load average at the end ${load()}`);
 }

@@ -12,7 +12,7 @@ import { Funknode } from './lib/funknode.ts';
 import { startIdlePeers } from './lib/idle-peers.ts';
 import { inOwnNetwork, isOwnNetwork, loopbackTraffic } from './lib/own-network.ts';
 import { killAll, type Program, type ResourceUsage } from './lib/program.ts';
-import { load, medianOf, print, printHead } from './lib/report.ts';
+import { load, medianOf, print, printHead, record } from './lib/report.ts';
 import { parseOptions } from './lib/options.ts';
 
 const MAX_VOTERS = 5;
@@ -113,6 +113,10 @@ async function measurePeer(name: string, programs: readonly Program[]): Promise<
     return { percent: (cpuMs - (before[index] as number)) / flags.seconds / 10, rssMiB };
   });
   uses.sort((a, b) => b.percent - a.percent);
+  for (const { percent, rssMiB } of uses) {
+    record(`${name}, CPU`, percent);
+    record(`${name}, RSS`, rssMiB);
+  }
   return `${name}: ${uses.map(({ percent, rssMiB }) => `${percent.toFixed(2)} %, ${rssMiB.toFixed(0)} MiB`).join('; ')}`;
 }
 
@@ -127,17 +131,21 @@ function printRole(
   before: readonly Sample[],
   after: readonly Sample[],
 ): void {
-  const each = (value: (from: Sample, to: Sample) => number): string => {
+  const each = (name: string, value: (from: Sample, to: Sample) => number): string => {
     const values = indexes.map((index) => value(before[index] as Sample, after[index] as Sample)).sort((a, b) => a - b);
+    record(`${role}, ${name}`, ...values);
     const spread = values.length > 1 ? ` (${values[0]?.toFixed(2)}..${values.at(-1)?.toFixed(2)})` : '';
     return `${medianOf(values).toFixed(2)}${spread}`;
   };
-  const cpu = each((from, to) => ((to.use.cpuMs - from.use.cpuMs) / (to.at - from.at)) * 100);
-  const rss = each((_, to) => to.use.rssMiB);
-  const pss = each((_, to) => to.use.pssMiB);
+  const cpu = each('CPU', (from, to) => ((to.use.cpuMs - from.use.cpuMs) / (to.at - from.at)) * 100);
+  const rss = each('RSS', (_, to) => to.use.rssMiB);
+  const pss = each('PSS', (_, to) => to.use.pssMiB);
   print(`${role} x ${indexes.length}: CPU ${cpu} % of one core, RSS ${rss} MiB, PSS ${pss} MiB`);
   const rates = RATES.map(([name, series]) => {
-    const perSecond = each((from, to) => (valueOf(to, series) - valueOf(from, series)) / ((to.at - from.at) / 1_000));
+    const perSecond = each(
+      name,
+      (from, to) => (valueOf(to, series) - valueOf(from, series)) / ((to.at - from.at) / 1_000),
+    );
     return `${name} ${perSecond}`;
   });
   print(`  per second: ${rates.join(', ')}`);

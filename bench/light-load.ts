@@ -21,7 +21,7 @@ import {
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
-import { medianOf, print, printHead } from './lib/report.ts';
+import { medianOf, print, printHead, record } from './lib/report.ts';
 
 const CALLS: Readonly<Record<string, Connect>> = {
   put: connectPut,
@@ -89,6 +89,7 @@ function report(name: string, targets: readonly Target[]): void {
     const sorted = target.latencies.splice(0).sort((a, b) => a - b);
     const median = medianOf(sorted);
     const p99 = sorted[Math.ceil(sorted.length * 0.99) - 1] ?? Number.NaN;
+    record(`${name}, ${target.via}, ${target.server.name}`, ...sorted);
     const isEtcd = target.server.name === 'etcd';
     if (isEtcd) etcd = { median, p99 };
     const ratios = isEtcd ? '' : `  x ${(median / etcd.median).toFixed(2)}, x ${(p99 / etcd.p99).toFixed(2)}`;

@@ -14,7 +14,7 @@ import { Funknode, whenAll } from './lib/funknode.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork, loopbackTraffic } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
-import { load, print, printHead, printSpread } from './lib/report.ts';
+import { load, print, printHead, printSpread, record } from './lib/report.ts';
 
 const VOTERS = 3;
 /** The time allowed for each step. While processes start, they share the cores with all those that are running. */
@@ -61,6 +61,7 @@ async function run(main: string | undefined): Promise<void> {
   const formed = formedAt === undefined ? 'did not form' : `formed in ${((formedAt - startedAt) / 1_000).toFixed(1)} s`;
   print(`${formed}; ${countEvents(nodes, 'leaseLost', 0)} leases lost until then`);
   if (formedAt === undefined) return;
+  record('start', formedAt - startedAt);
   await sleep(flags.after * 1_000);
   await measure(nodes, voters);
 }
@@ -84,6 +85,7 @@ async function measure(nodes: readonly Funknode[], voters: readonly Funknode[]):
     if (event === 'timingChanged') print(`at ${((at - before.at) / 1_000).toFixed(0)} s: ${String(fields['msg'])}`);
   const losses = countEvents(nodes, 'leaseLost', before.at);
   const elections = countEvents(voters, 'leaderChanged', before.at);
+  record('lost leases', losses);
   print(`in ${flags.seconds} s: ${losses} leases lost, ${elections} leader changes seen by the voters`);
   const cpu = after.cpuMs.map((cpuMs, index) => (cpuMs - (before.cpuMs[index] as number)) / seconds / 10);
   let voterPackets = 0;
@@ -92,6 +94,8 @@ async function measure(nodes: readonly Funknode[], voters: readonly Funknode[]):
     for (const [socket, count] of after.tcp[index] ?? []) packets += count - (before.tcp[index]?.get(socket) ?? 0);
     voterPackets += packets;
     const role = voter.id === leader ? 'leader' : 'voter';
+    record(`${role}, CPU`, cpu[index] as number);
+    record('RSS', voter.use().rssMiB);
     print(`${role}: CPU ${cpu[index]?.toFixed(1)} % of one core, ${(packets / seconds).toFixed(0)} packets/s`);
   }
   printSpread('non-voters: CPU', cpu.slice(VOTERS), '% of one core', 2);

@@ -12,7 +12,7 @@ import { Funknode } from './lib/funknode.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { ProtobufWriter } from './lib/protobuf.ts';
-import { print, printHead } from './lib/report.ts';
+import { print, printHead, record } from './lib/report.ts';
 import { callEtcd, connectEtcd, PROBE, type Received } from './lib/stall-cluster.ts';
 
 const flags = parseOptions({
@@ -157,6 +157,7 @@ class Voters {
     const [peaks = [], now = []] = (['VmHWM', 'VmRSS'] as const).map((field) =>
       this.#running.map((node) => readMiB(node, field)),
     );
+    if (failure === '') record(name, ...peaks);
     print(
       `${name.padEnd(12)} peak ${columns(peaks)}  after ${columns(now)}  stall ms ${columns(stalls)} ${seconds} s${failure}`,
     );

@@ -18,7 +18,7 @@ import { LightGossip } from './lib/light-gossip.ts';
 import { LightOwner, type OwnersCluster, SharedLog } from './lib/light-owner.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork, loopbackTraffic } from './lib/own-network.ts';
-import { print, printHead, printSpread } from './lib/report.ts';
+import { print, printHead, printSpread, record } from './lib/report.ts';
 
 const FORM_MS = 70_000;
 const FAILOVER_MS = 15_000;
@@ -87,6 +87,7 @@ async function form(
   const isFormed = (): boolean =>
     count() === owners.length + 3 && log.maps.pending === undefined && owners.every((owner) => owner.holdsLease);
   const hasFormed = await until(isFormed, startedAt + FORM_MS - performance.now());
+  if (hasFormed) record('start', performance.now() - startedAt);
   const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
   print(`${count()} of ${owners.length + 3} nodes own shards after ${seconds} s and ${log.proposals.size} proposals`);
   print(`the lease is ${(log.state.timing?.timing ?? log.state.creation?.timing)?.leaseMs} ms`);
@@ -102,9 +103,12 @@ async function measureIdle(voters: readonly Funknode[], owners: readonly LightOw
     const { cpuMs, rssMiB } = voter.use();
     const percent = ((cpuMs - (before.cpuMs[index] as number)) / elapsedMs) * 100;
     const role = voter.standing.leader === voter.id ? 'leader' : 'voter';
+    record(`${role}, CPU`, percent);
+    record('RSS', rssMiB);
     print(`${role}: CPU ${percent.toFixed(1)} % of one core, RSS ${rssMiB.toFixed(0)} MiB`);
   }
   const packets = ((loopbackTraffic().packets - before.packets) / elapsedMs / owners.length) * 1_000;
+  record('lost leases', leaseLosses(owners) - before.losses);
   print(`${packets.toFixed(1)} packets/s per owner, ${leaseLosses(owners) - before.losses} leases lost while idle`);
 }
 

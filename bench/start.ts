@@ -15,7 +15,7 @@ import { listBuilds } from './lib/builds.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { Program, scratch } from './lib/program.ts';
-import { print, printHead, printSpread } from './lib/report.ts';
+import { print, printHead, printSpread, record } from './lib/report.ts';
 
 const OWN = fileURLToPath(new URL('../cmd/funknode/start.js', import.meta.url));
 /** A node has filled its compile cache after this long. */
@@ -77,6 +77,7 @@ await inOwnNetwork(async () => {
   for (const name of builds[0]?.trials[0]?.keys() ?? []) {
     const [own = [], beside] = builds.map(({ trials }) => trials.map((trial) => trial.get(name) ?? Number.NaN));
     print(name);
+    record(name, ...own);
     printSpread('  this build', own, '');
     if (beside === undefined) continue;
     printSpread('  the other build', beside, '');

@@ -16,7 +16,7 @@ import { type KvServer, startEtcd, startFunknodes } from './lib/kv-servers.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll, type Program, scratch } from './lib/program.ts';
-import { print, printHead } from './lib/report.ts';
+import { print, printHead, record } from './lib/report.ts';
 
 const MINUTE_MS = 60_000;
 const MIB: number = 2 ** 20;
@@ -83,8 +83,11 @@ async function run(server: KvServer): Promise<void> {
   for (let minute = 1; minute <= flags.minutes; minute++) {
     await sleep(start + minute * MINUTE_MS - performance.now());
     const now = server.programs.map(writtenBy);
-    const mostMiB = (kind: keyof Written): string =>
-      (Math.max(...now.map((one, at) => one[kind] - (before[at] as Written)[kind])) / MIB).toFixed(1);
+    const most = (kind: keyof Written): number =>
+      Math.max(...now.map((one, at) => one[kind] - (before[at] as Written)[kind]));
+    const mostMiB = (kind: keyof Written): string => (most(kind) / MIB).toFixed(1);
+    record(`${server.name}, bytes`, most('device'));
+    record(`${server.name}, operations`, completed);
     const rss = Math.max(...server.programs.map((program) => program.use().rssMiB)).toFixed(0);
     const figures = `RSS ${rss}, device ${mostMiB('device')}, write_bytes ${mostMiB('accounted')} MiB`;
     print(`minute ${String(minute).padEnd(4)}${server.name.padEnd(9)} ${completed} operations; ${figures}`);

@@ -14,7 +14,7 @@ import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
-import { computeSpread, print, printHead } from './lib/report.ts';
+import { computeSpread, print, printHead, record } from './lib/report.ts';
 import { type Host, ShapedNetwork } from './lib/shaped-network.ts';
 import { EtcdCluster, FunknodeCluster, put, raftTerm, type Role, type WanCluster, when } from './lib/wan-clusters.ts';
 
@@ -44,6 +44,10 @@ const storeBytes: number = flags.megabytes * 1e6;
 const keys: number = storeBytes / VALUE_BYTES;
 const joinTimeoutMs: number = 40_000 + (2 * storeBytes) / ((flags.mbit || 100) * 125);
 
+function systemOf(cluster: WanCluster): string {
+  return cluster instanceof FunknodeCluster ? 'funknode' : 'etcd';
+}
+
 async function fill(cluster: WanCluster, host: Host): Promise<void> {
   const client = cluster.connect(host);
   let next = 0;
@@ -69,6 +73,7 @@ async function measureJoin(cluster: WanCluster, host: Host, role: Role): Promise
   const outcome = Number.isNaN(readyAt)
     ? 'did not join'
     : `has the data after ${seconds(dataAt)}, ready after ${seconds(readyAt)}`;
+  record(`join, ${systemOf(cluster)}`, dataAt - joiner.program.startedAt);
   print(`${role}: ${outcome}, received ${ratio.toFixed(2)} times the store`);
   return !Number.isNaN(readyAt) && ratio <= RECEIVED_RATIO_MAX;
 }
@@ -88,6 +93,7 @@ async function measurePuts(cluster: WanCluster, hosts: readonly Host[]): Promise
   const count = hosts.length * flags.rounds * flags.puts;
   const seconds = (ms: number): string => (ms / 1_000).toFixed(2);
   const median = seconds(computeSpread(times).median);
+  if (times.length === count) record(`put, ${systemOf(cluster)}`, ...times);
   print(`puts of 1 MB: ${times.length} of ${count} succeeded, median ${median} s of ${times.map(seconds).join(' ')}`);
   return times.length === count;
 }

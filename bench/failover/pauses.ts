@@ -9,7 +9,7 @@ import { Etcd } from '../lib/etcd.ts';
 import { UnaryClient } from '../lib/grpc-client.ts';
 import { killAll, type Program } from '../lib/program.ts';
 import { ProtobufReader } from '../lib/protobuf.ts';
-import { print } from '../lib/report.ts';
+import { print, record } from '../lib/report.ts';
 import { put } from '../lib/wan-clusters.ts';
 import { Cluster, type ClusterOptions, HOSTS, PORTS } from '../management/cluster.ts';
 import { APPLICATION_PORT } from './application.ts';
@@ -62,6 +62,7 @@ export async function sweepPauses(start: (size: number) => Promise<Target>, swee
         // Repeated incidents would slow an adaptive cluster down, and so change what later trials measure.
         if (counts.some(([, count]) => count > 0)) await discard();
       }
+      for (const [name, count] of Object.entries(totals)) record(`${paused}, ${ms} ms, ${name}`, count);
       const columns = Object.entries(totals).map(([name, count]) => `${name} ${count}`);
       print([`${paused}, ${ms} ms`.padEnd(18), ...columns, `slowest ${slowestMs.toFixed(0)} ms`].join('  '));
     }

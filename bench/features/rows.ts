@@ -1,4 +1,5 @@
 /** The rows of `bench/features.ts`, in the order in which they run. */
+import assert from 'node:assert/strict';
 import { grpcJs, lean } from './clients.ts';
 import * as cluster from './cluster.ts';
 import * as recipes from './recipes.ts';
@@ -27,6 +28,10 @@ export interface Row {
   readonly peer: Peer;
   /** Whether the result is a size, so that less is better. */
   readonly isHeap?: boolean;
+}
+
+export function label({ name, through, callers }: Row): string {
+  return `${name}, ${through}, ${callers} ${callers === 1 ? 'caller' : 'callers'}`;
 }
 
 /** Returns a row for each number of callers on each interface. */
@@ -157,3 +162,30 @@ export const ROWS: readonly Row[] = [
   ...queue('Queue: put until `work()` has it, 64 KiB', { remote: ONE }, (open) => recipes.deliver(open, LARGE)),
   ...rows('Entity: save 64 KiB', { embedded: ONE }, cluster.entityCalls(1, LARGE), nodeKv('put', LARGE)),
 ];
+
+/** The rows in `bench/README.md`. `etcd-api.ts` has the figures for small values on the etcd port. */
+export const PUBLISHED_ROWS: readonly Row[] = [
+  'Put, embedded, 64 callers',
+  'Put, remote, 64 callers',
+  'Get, embedded, 64 callers',
+  'Get, remote, 64 callers',
+  'List 1,000 keys, remote, 1 caller',
+  'Watch: 1,000 on one key, etcd port, 1 caller',
+  'Put 64 KiB, etcd port, 64 callers',
+  'Lock: 64 names, embedded, 64 callers',
+  'Lock: 64 names, remote, 64 callers',
+  'Lock: one name, remote, 1 caller',
+  'Counter, remote, 64 callers',
+  '`once()`, embedded, 64 callers',
+  'Queue: put, embedded, 64 callers',
+  'Queue: put, remote, 64 callers',
+  'Queue: put until `work()` has it, remote, 1 caller',
+  'Queue: drain 2,000 with `work()`, embedded, 32 callers',
+  'Queue: drain 2,000 with `work()`, remote, 32 callers',
+  'Entity: call, embedded, 64 callers',
+  'Entity: save, embedded, 64 callers',
+  'Task: save its state, embedded, 64 callers',
+  'Routing: at the owner, HTTP, 64 callers',
+  'Routing: forwarded, HTTP, 64 callers',
+  'Query: `LocateKey`, gRPC, 64 callers',
+].map((wanted) => ROWS.find((row) => label(row) === wanted) ?? assert.fail(`there is no row "${wanted}"`));

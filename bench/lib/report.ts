@@ -1,11 +1,17 @@
 /**
  * Prints benchmark results: first the machine and its load, and then one line per measurement with its distribution.
  */
-import { readFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { availableParallelism, cpus } from 'node:os';
 
 export function print(line: string): void {
   process.stdout.write(`${line}\n`);
+}
+
+/** Passes a measurement to `figures.ts`, if that has started the benchmark. */
+export function record(name: string, ...values: readonly number[]): void {
+  const file = process.env['BENCH_RECORDS'];
+  if (file !== undefined) appendFileSync(file, `${JSON.stringify([name, values])}\n`);
 }
 
 /** Returns the 1-, 5- and 15-minute load averages. */
@@ -44,6 +50,7 @@ export function medianOf(sorted: readonly number[]): number {
 
 /** Prints a line such as `name   n 10  min 1.0  median 2.0  p90 3.0  max 3.1 unit`. */
 export function printSpread(name: string, values: readonly number[], unit: string, digits = 0): void {
+  record(name, ...values);
   const { count, least, median, p90, most } = computeSpread(values);
   const shown = [least, median, p90, most].map((value) => (count === 0 ? '-' : value.toFixed(digits)).padStart(7));
   const [min, mid, high, max] = shown;
