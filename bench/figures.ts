@@ -2,7 +2,7 @@
  * Measures every published figure, and writes the tables between the markers in the pages. It needs root, `serf`,
  * `redis-server` and `gcc`, and an otherwise idle machine.
  *
- * Results are kept in `dist/figures/` for each state of the product's source, so an interrupted run continues where it
+ * Results are kept in `dist/figures/` for each state of the product and the benchmarks, so an interrupted run continues where it
  * stopped. To repeat a measurement, delete its file. No page changes until all tables are complete.
  *
  * Usage: `npm run figures`

@@ -44,7 +44,8 @@ export function describeMachine(): string {
 }
 
 export function measurer(): Measure {
-  const state = [productCommit(), process.version, cpus()[0]?.model].join();
+  const benchmarks = output('git', 'ls-files', '--stage', 'bench/*.ts', 'scripts', ':!bench/figures*');
+  const state = [productCommit(), benchmarks, process.version, cpus()[0]?.model].join();
   const directory = join(ROOT, 'dist/figures', hash('sha256', state).slice(0, 8));
   mkdirSync(directory, { recursive: true });
   return (command) => {

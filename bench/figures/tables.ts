@@ -42,7 +42,7 @@ function failover(measure: Measure): string {
 function pauses(measure: Measure): string {
   const timings = [
     { name: 'Default', variable: '', pausesMs: [700, 2_000, 4_000] },
-    { name: '`fast`', variable: `${FAST} `, pausesMs: [180, 700] },
+    { name: code(FAST), variable: `${FAST} `, pausesMs: [180, 700] },
   ];
   const commandOf = (pausesMs: unknown): string =>
     `failover.js --pauses ${pausesMs} --paused leader,follower --trials 1`;
@@ -137,7 +137,7 @@ function load(measure: Measure): string {
 function largeClusters(measure: Measure): string {
   const rows = Object.entries({
     '50 processes': 'many-nodes.js --nodes 50 --seconds 15 --after 10',
-    '1,000 lightweight owners': 'owners.js --owners 1000 --after 20 --seconds 15 --kills 1',
+    '1,000 lightweight owners': 'owners.js --owners 1000 --starts-per-second 50 --after 20 --seconds 15 --kills 1',
   }).map(([nodes, command]) => {
     const run = measure(command);
     const cpu = ['leader', 'voter'].map((role) => figure(run.median(`${role}, CPU`), '%')).join(', ');

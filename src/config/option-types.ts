@@ -729,7 +729,7 @@ export interface AccessOptions {
   /**
    * Another host name of this node, such as the name of a proxy or a Kubernetes Service. A certificate from the
    * cluster's CA includes it. Without TLS, the console, /metrics and /sd reject other public names. Accepts a host name
-   * without a scheme or port (such as ops.example.com), or a comma-separated list. Default: none.
+   * without a scheme or port (such as ops.example.com), or a comma-separated list of up to 32. Default: none.
    */
   readonly consoleName?: string | readonly string[] | undefined;
 }

@@ -19,6 +19,8 @@ const URL_TEXT = /^https?:\/\/(.*?)\/?$/;
 /** Matches a host name. At least one letter is required, so that IP addresses do not match. */
 const HOST_NAME =
   /^(?=.{1,253}$)(?=.*[a-z])(?:[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9])?\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
+/** A certificate has up to 64 hosts, which include the node's own names and addresses. */
+const HOST_NAMES_MAX = 32;
 /** Matches a number as JSON writers print it. */
 const NUMBER = /^\d+(?:\.\d+)?(?:[eE][-+]?\d+)?$/;
 /** `10.000` is not accepted as an integer, because it may mean 10,000. */
@@ -265,6 +267,7 @@ export function hostNames(): Schema<readonly string[]> {
     const parts = wordsIn(value);
     if (parts instanceof Refusal) return parts;
     const names = parts.filter((part) => part !== '').map((part) => part.toLowerCase().replace(/\.$/, ''));
+    if (names.length > HOST_NAMES_MAX) return new Refusal(`it has more than ${HOST_NAMES_MAX} names`);
     const bad = names.find((name) => !HOST_NAME.test(name));
     return bad === undefined ? [...new Set(names)] : new Refusal(names.length === 1 ? '' : `"${bad}" is invalid`);
   });

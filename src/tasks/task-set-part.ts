@@ -50,6 +50,7 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
   /** The set that this one has replaced, while its tasks are stopping. */
   #replaced: HostedTaskSet | undefined;
   #stopping: Promise<void> | undefined;
+  #marking: Promise<void> = Promise.resolve();
   #problems: ReturnType<typeof countProblems> = { failing: 0, stalled: 0 };
   #digest: string | undefined;
   #storeProblem: string | undefined;
@@ -91,6 +92,8 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
     const host = this.#host;
     const { name } = this.#definition;
     this.#replaced = host.taskSets.get(name);
+    // The mark of the replaced set must not be written after this one's.
+    if (this.#replaced instanceof TaskSetPart) this.#marking = this.#replaced.#marking;
     host.taskSets.set(name, this);
     host.parts.add(this);
     this.runner.setKeys(keys);
@@ -122,10 +125,13 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
   /** Tasks do not wait for this write, so that they also start when the store is full. */
   #mark(failures: number): void {
     const { kv, name, isStored } = this.#definition;
-    if (this.#stopped.signal.aborted) return;
-    markSet(kv, name, isStored).catch(() =>
-      this.#schedule('mark', backoffMs(failures, MARK_RETRY_MS, MARK_RETRY_MS_MAX), () => this.#mark(failures + 1)),
-    );
+    const write = (): Promise<void> | undefined =>
+      this.#stopped.signal.aborted ? undefined : markSet(kv, name, isStored);
+    this.#marking = this.#marking
+      .then(write)
+      .catch(() =>
+        this.#schedule('mark', backoffMs(failures, MARK_RETRY_MS, MARK_RETRY_MS_MAX), () => this.#mark(failures + 1)),
+      );
   }
 
   onOwnershipChange(): void {

@@ -27,7 +27,7 @@ export const ACCESS_OPTIONS: OptionTable<AccessValues> = {
   consoleName: option(hostNames().default([]), {
     group: 'Monitoring',
     text: "another host name of this node, such as the name of a proxy or a Kubernetes Service. A certificate from the cluster's CA includes it. Without TLS, the console, /metrics and /sd reject other public names",
-    expected: 'a host name without a scheme or port (such as ops.example.com), or a comma-separated list',
+    expected: 'a host name without a scheme or port (such as ops.example.com), or a comma-separated list of up to 32',
     valueName: 'name',
     fallback: 'none',
     isRepeatable: true,

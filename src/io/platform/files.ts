@@ -67,10 +67,10 @@ export function isAccessibleToOthers(path: string): boolean {
 }
 
 /**
- * Returns whether only the containers of this Kubernetes pod can access the file. Whenever the kubelet mounts a volume
+ * Returns whether the file is shared only with a group of this Kubernetes pod. Whenever the kubelet mounts a volume
  * for a pod with `fsGroup`, it lets that group read and write every file, and adds the pod's processes to the group.
  */
-export function isPrivateToPod(path: string): boolean {
+export function isSharedWithPodGroup(path: string): boolean {
   if (process.env['KUBERNETES_SERVICE_HOST'] === undefined) return false;
   const { mode, gid } = fs.statSync(path);
   return (mode & 0o007) === 0 && process.getgroups?.().includes(gid) === true;

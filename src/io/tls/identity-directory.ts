@@ -27,7 +27,7 @@ import {
 } from '../storage/durable-files.ts';
 import type { CertificateAuthority } from './certificate-authority.ts';
 import type { TlsMaterial } from './tls-identity.ts';
-import { isAccessibleToOthers, isPrivateToPod, renameSync } from '../platform/files.ts';
+import { isAccessibleToOthers, isSharedWithPodGroup, renameSync } from '../platform/files.ts';
 
 const DIRECTORY = 'tls';
 const NODE = 'node.pem';
@@ -182,18 +182,20 @@ export class IdentityDirectory {
 
   /**
    * Revokes other users' access to the files that contain secrets. Returns a warning for each file that was accessible
-   * to them.
+   * to them, unless Kubernetes has made it so.
    */
   restrictPermissions(): string[] {
     return [NODE, CA_FILE, NEXT_CA_FILE, GOSSIP_KEYS].flatMap((name) => {
       const path = join(this.path, name);
-      if (!existsSync(path) || !isAccessibleToOthers(path) || isPrivateToPod(path)) return [];
+      if (!existsSync(path) || !isAccessibleToOthers(path)) return [];
+      const isExpected = isSharedWithPodGroup(path);
       const was = `${path} contains secrets, and other users of this machine could read or write it`;
       try {
         chmodSync(path, FILE_MODE);
+        if (isExpected) return [];
         return [`${was}; its mode was reset to 0600. If someone may have read it, replace the cluster's certificates`];
       } catch (error) {
-        return [`${was}, and its mode cannot be changed: ${messageWithoutPath(error)}`];
+        return isExpected ? [] : [`${was}, and its mode cannot be changed: ${messageWithoutPath(error)}`];
       }
     });
   }

@@ -112,6 +112,7 @@ describe('a node’s identity', () => {
       log.lines.length = 0;
       await openSecurity(securityStartFor('pod'));
       t.mock.reset();
+      assert.equal(statSync(path).mode & 0o777, 0o600);
       return JSON.stringify(log.lines).includes('contains secrets');
     };
     assert.equal(await warns(0o660, true, [gid]), false);
@@ -121,6 +122,8 @@ describe('a node’s identity', () => {
   });
 
   it('is valid for the names in --console-name', async () => {
+    const tooMany = Array.from({ length: 33 }, (_, at) => `name-${at}`);
+    assert.throws(() => resolveNodeConfig({ interface: '127.0.0.1', consoleName: tooMany }), /more than 32 names/);
     const names = ['membership-client', 'membership-client.shop.svc.cluster.local'];
     for (const [at, options] of [{ secure: true }, { secret: 'k3Jx9vQ2mL7pW4zR8tY1uB6nC5eH0aDf' }].entries()) {
       const config = resolveNodeConfig({ interface: '127.0.0.1', consoleName: names, ...options });
