@@ -1,7 +1,7 @@
 /** Formats figures, and writes them into a page. */
 import type { Spread } from '../lib/report.ts';
 
-const BLOCK = /(<!-- figures: ([\w-]+) -->\n)[^]*?(<!-- end -->)/g;
+const BLOCK = /(<!-- figures: ([\w-]+) -->\n).*?(<!-- end -->)/gs;
 
 /** Replaces the text of each block in the page. */
 export function fillBlocks(page: string, blocks: ReadonlyMap<string, string>): string {

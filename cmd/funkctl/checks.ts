@@ -184,7 +184,9 @@ function nodesLine(
   const note = `, and ${dispensable} failed ${dispensable === 1 ? 'member is' : 'members are'} no longer needed`;
   const value = members.filter(isMissing).length + silent.length;
   const aside = remoteText(reading, names);
-  return { name: 'nodes', text: `${responding}${dispensable === 0 ? '' : note}`, value, ...(aside && { aside }) };
+  const isUnknown = [...(reading.remote ?? [])].some((node) => !reading.nodes.has(node));
+  const text = `${responding}${dispensable === 0 ? '' : note}`;
+  return { name: 'nodes', text, value, isUnknown, ...(aside && { aside }) };
 }
 
 function remoteText({ remote = new Set(), nodes }: ClusterReading, names: NodeNames): string {
@@ -202,11 +204,14 @@ function secretLines({ members }: SurveyFacts, reading: ClusterReading, names: N
   const [group] = groupBySecrets(members.filter(isRunning));
   if (group === undefined) return [];
   const funknodes = new Set(reading.members.filter(({ tags }) => TAG_ROLE in tags).map((member) => member.name));
+  // A spare that a step has cut off looks like one that has failed, and that the cluster no longer needs.
+  const mayBeCutOff = (one: MemberFacts): boolean =>
+    one.status === 'failed' && one.secrets !== undefined && one.secrets.ids.join() !== group.ids.join();
   const isExpected = (one: MemberFacts): boolean =>
-    one.isVoter || (funknodes.has(one.name) && (isRunning(one) || isMissing(one)));
+    one.isVoter || (funknodes.has(one.name) && (isRunning(one) || isMissing(one) || mayBeCutOff(one)));
   const unknown = members.filter((one) => isExpected(one) && !(isRunning(one) && one.secrets)).map((one) => one.name);
-  const who = unknown.length === 0 ? 'all nodes' : 'the nodes that report it';
-  if (group.ids.length === 1) return [{ name, text: `${who} have the same secret` }];
+  const except = unknown.length === 0 ? '' : `, apart from ${listNodes(unknown, names)}, whose secret is unknown`;
+  if (group.ids.length === 1) return [{ name, text: `all nodes have the same secret${except}` }];
   const state = group.step === undefined ? 'have the same two secrets' : `have done step ${group.step} of the change`;
   if (unknown.length === 0)
     return [{ name, text: `all nodes ${state}, so the next step is safe once all clients have` }];

@@ -77,7 +77,8 @@ export class ClusterSurvey {
       const reading = await readNode(this.#client, { node: name, probe, withTags: false });
       return isStatusOf(member, reading.status) ? reading : 'unknown';
     } catch (error) {
-      if (error instanceof CallRefusedError && error.status === 'PERMISSION_DENIED') return 'unknown';
+      if (error instanceof CallRefusedError && ['PERMISSION_DENIED', 'RESOURCE_EXHAUSTED'].includes(error.status))
+        return 'unknown';
       if (performance.now() - startedAt > SLOW_FAILURE_MS) this.#silent.add(name);
       return failure;
     }

@@ -20,6 +20,7 @@ function check(
   changes: Readonly<Record<string, Partial<NodeStatus> & Partial<NodeReading>>>,
   others: {
     readonly silent?: string;
+    readonly shardless?: string;
     readonly remote?: readonly string[];
     readonly members?: Readonly<Record<string, Partial<ClusterMember>>>;
   } = {},
@@ -56,7 +57,7 @@ function check(
     members,
     nodes,
     remote: new Set(others.remote),
-    owners: names.map((nodeId) => ({ nodeId, boot: 7, shardCount: 10 })),
+    owners: names.filter((name) => name !== others.shardless).map((nodeId) => ({ nodeId, boot: 7, shardCount: 10 })),
   };
   return runChecks(reading, limits);
 }
@@ -131,7 +132,10 @@ describe('the cluster check', () => {
       return `${worstGrade(findings)}: ${findings.find(({ name }) => name === 'nodes')?.text}`;
     };
     assert.match(nodesLine({ remote: ['n2', 'n3'] }), /^ok: 3 nodes respond \(this machine cannot reach n2, n3, so/);
-    assert.match(nodesLine({ remote: ['n1'], silent: 'n1' }), /^ok: 2 nodes respond .* knows n1 only from gossip\)$/);
+    assert.match(
+      nodesLine({ remote: ['n1'], silent: 'n1' }),
+      /^unknown: 2 nodes respond .* knows n1 only from gossip\)$/,
+    );
     assert.match(nodesLine({ remote: ['n2'], silent: 'n3' }), /^warning: n3 did not respond.* cannot reach n2, so/);
   });
 
@@ -155,6 +159,17 @@ describe('the cluster check', () => {
     assert.match(secretLine('O,N+', 'O,N+', ''), /^unknown: .* check FUNKNODE_SECRET on n3 /);
     assert.match(secretLine('O,N', 'O,N', 'O'), /^warning: .* A,B on n1, n2 and A on n3\./);
     assert.match(secretLine('O,N+', 'O,N+', 'O,X+'), /^warning: .* A,B on n1, n2 and A,C on n3\./);
+  });
+
+  it('does not call the next step safe if a failed spare has missed one', () => {
+    const grade = (spare: string): string | undefined => {
+      const tags = (value: string): Record<string, string> => ({ 'fn.role': 'voter', 'fn.secret': value });
+      const done = { tags: tags('1111bb+,0000aa') };
+      const n3 = { tags: tags(spare), serfState: 'failed', raftState: '' };
+      const { findings } = check({}, { silent: 'n3', shardless: 'n3', members: { n1: done, n2: done, n3 } });
+      return findings.find(({ name }) => name === 'secret')?.grade;
+    };
+    assert.deepEqual([grade('0000aa'), grade('1111bb+,0000aa')], ['unknown', 'ok']);
   });
 
   it('names a secret or a clock that has cut off a node, and not its ports', () => {

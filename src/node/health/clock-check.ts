@@ -49,10 +49,12 @@ export async function compareClocks(
   const middleMs = all[all.length >> 1]?.aheadMs ?? 0;
   const agreeing = all.filter(({ aheadMs }) => Math.abs(aheadMs - middleMs) < TOLERANCE_MS);
   if (Math.abs(middleMs) <= TOLERANCE_MS || 2 * agreeing.length <= all.length) return SAME_TIME;
+  const ours = own === undefined ? undefined : new X509Certificate(own);
+  // A certificate that is invalid by both clocks has simply expired.
+  const isDisputed = (one: X509Certificate | undefined, time: number): boolean =>
+    one !== undefined && isInvalidAt(one, time) !== isInvalidAt(one, wall());
   const blocksTls = agreeing.some(
-    ({ time, certificate: theirs }) =>
-      (own !== undefined && isInvalidAt(new X509Certificate(own), time)) ||
-      (theirs !== undefined && isInvalidAt(theirs, wall()) && !isInvalidAt(theirs, time)),
+    ({ time, certificate: theirs }) => isDisputed(ours, time) || isDisputed(theirs, time),
   );
   return { minutesAhead: Math.round(middleMs / 60_000), blocksTls };
 }

@@ -1,5 +1,7 @@
 /** Tests when a call is forwarded to another node, and what its caller learns if that fails. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
 import { Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { NotLeaderError, RefusedError } from '../../../src/api/handle-errors.ts';
@@ -47,6 +49,25 @@ describe('a forwarded call', () => {
     for (const result of await gossipingOn('10.0.0.9:7946'))
       assert.match(result, new RegExp(`${leader.address} is only reachable from its own machine: run the command`));
     for (const result of await gossipingOn('', 'ep.other')) assert.match(result, /does not publish a management/);
+  });
+
+  it("for another node's status is refused while many are pending", async () => {
+    await using cluster = await clusterOfTwo();
+    const sockets = new Set<Socket>();
+    await using silent = createServer((socket) => sockets.add(socket.on('error', () => undefined))).listen(
+      0,
+      '127.0.0.1',
+    );
+    await once(silent, 'listening');
+    const tags = { 'ep.management': `127.0.0.1:${(silent.address() as AddressInfo).port}` };
+    cluster.follower.handle.change({ members: [fakeMember({ name: 'n3', tags })] });
+    using client = await connectManagement(cluster.follower.address);
+    const calls = Array.from({ length: 65 }, () => client.status({ node: 'n3' }).then(String, String));
+    const first = await Promise.race(calls);
+    silent.on('connection', (socket) => socket.destroy());
+    for (const socket of sockets) socket.destroy();
+    await Promise.all(calls);
+    assert.match(first, /64 calls for other nodes' statuses are pending/);
   });
 
   it('is not sent a second time, after its caller has left, or by a node that is stopping', async () => {

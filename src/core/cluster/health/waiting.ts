@@ -1,5 +1,6 @@
 /** Determines what is blocking a node, which nodes it is waiting for, and what an operator can do about it. */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { parseHealthReport } from '../../../model/health/health-report.ts';
 import { lockoutAdvice } from '../../../model/health/lockout.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
@@ -54,8 +55,8 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
     return waitingOnConflict(input);
   const { voters } = input.configuration;
   const lockout = lockoutAdvice(input.healthTag?.(), voters.map(nodeIdOf));
-  if (lockout !== undefined) return { reason: 'leader', nodes: [], since: input.leaderLostAt, advice: lockout };
   const alive = new Set(input.aliveOthers().map((other) => other.member));
+  if (lockout !== undefined) return waitingWhileLockedOut(input, alive, lockout);
   const isDown = (member: MemberId): boolean =>
     member !== input.self && !(alive.has(member) && input.isResponsive(nodeIdOf(member)));
   const missing = voters.filter(isDown);
@@ -68,6 +69,21 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
   const needed = Math.floor(voters.length / 2) + 1 - (voters.length - nodes.length);
   if (needed <= 0) return waitingForElection(input, isDown);
   return { reason: 'quorum', nodes, since: input.leaderLostAt, ...quorumAdvice(input, nodes, needed) };
+}
+
+/** Correcting a clock or a secret is not enough if too many other voters are down. */
+function waitingWhileLockedOut(input: NodeStateInput, alive: ReadonlySet<MemberId>, lockout: string): Waiting {
+  const {
+    configuration: { voters },
+    leaderLostAt: since,
+  } = input;
+  const { otherSecret } = parseHealthReport(input.healthTag?.() ?? '');
+  const absent = voters.filter((member) => member !== input.self && !alive.has(member)).map(nodeIdOf);
+  const nodes = absent.filter((node) => !otherSecret.includes(node));
+  const needed = Math.floor(voters.length / 2) + 1 - (voters.length - nodes.length);
+  if (nodes.length === 0 || needed <= 0) return { reason: 'leader', nodes: [], since, advice: lockout };
+  const quorum = quorumAdvice(input, nodes, needed);
+  return { reason: 'quorum', nodes, since, ...quorum, advice: `${lockout}; besides, ${quorum.advice}` };
 }
 
 /**

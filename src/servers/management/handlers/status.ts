@@ -28,11 +28,15 @@ import {
   TAG_FILTERS_MAX,
 } from '../../../base/pattern.ts';
 import type { Member } from '../../../gen/funk/v1/Member.ts';
+import { BusyError } from '../../../api/kv/kv-errors.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
 import type { UnaryCall } from '../unary-call.ts';
 
 /** A status has the node's clock, so it is shared only briefly. */
 const STATUS_VALID_MS = 10;
+/** Anyone may request a status, and each call for another node's opens a connection. `funkctl check` makes 32 at once. */
+const FORWARDED_MAX = 64;
+const FORWARDED: WeakMap<HandlerContext['handle'], { count: number }> = new WeakMap();
 
 /** The view's other objects are created for every view. They depend on the log, or change with the node's state. */
 function statusSources(view: NodeView): unknown[] {
@@ -53,10 +57,29 @@ export function getStatus(
   context: HandlerContext,
   call: UnaryCall<GetStatusRequest__Output>,
 ): GetStatusResponse | Promise<GetStatusResponse> {
-  if (call.request.nodeId === '') return localStatus(context, call);
-  return atNode<GetStatusRequest__Output, GetStatusResponse>(context, call, loadProtos().node.GetStatus, async () =>
-    localStatus(context, call),
-  ).then((response) => ({ ...response, yourAddress: call.caller.address }));
+  return call.request.nodeId === '' ? localStatus(context, call) : forwardedStatus(context, call);
+}
+
+async function forwardedStatus(
+  context: HandlerContext,
+  call: UnaryCall<GetStatusRequest__Output>,
+): Promise<GetStatusResponse> {
+  const pending = FORWARDED.getOrInsert(context.handle, { count: 0 });
+  if (pending.count >= FORWARDED_MAX)
+    throw new BusyError(`${FORWARDED_MAX} calls for other nodes' statuses are pending`);
+  pending.count += 1;
+  try {
+    const here = async (): Promise<GetStatusResponse> => await localStatus(context, call);
+    const response = await atNode<GetStatusRequest__Output, GetStatusResponse>(
+      context,
+      call,
+      loadProtos().node.GetStatus,
+      here,
+    );
+    return { ...response, yourAddress: call.caller.address };
+  } finally {
+    pending.count -= 1;
+  }
 }
 
 function localStatus(

@@ -285,3 +285,17 @@ describe('the state tracker', () => {
     assert.equal(tracker.isLost, false);
   });
 });
+
+describe('a node that a secret has cut off', () => {
+  it('also names the voters that are down, if the quorum needs them', () => {
+    const voters = [...'abcde'].map((name) => `${name}@0000000000000000` as MemberId);
+    const waitingWith = (tag: string): string => {
+      const input = { leader: undefined, aliveOthers: () => [], healthTag: () => tag };
+      const waiting = deriveWaiting(nodeState({ ...input, configuration: { ...EMPTY_CONFIGURATION, voters } }));
+      assert.match(waiting?.advice ?? '', /their secrets differ/);
+      return `${waiting?.reason} ${waiting?.nodes}`;
+    };
+    assert.equal(waitingWith('otherSecret=b,c'), 'leader ');
+    assert.equal(waitingWith('otherSecret=b'), 'quorum c,d,e');
+  });
+});
