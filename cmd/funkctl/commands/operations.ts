@@ -36,12 +36,18 @@ export async function pauseMoves(
       EXIT_USAGE,
       'a pause requires a reason and a duration, such as: --reason "new switch" --for 2h',
     );
-  const replaced = await withVoter({ ...options, isIdempotent: true }, async (client) => {
+  const longer = await withVoter({ ...options, isIdempotent: true }, async (client) => {
+    // The new pause would replace the holder's current one.
     const { pauses } = await readClusterStatus(client);
-    await client.operations.pause({ holder, reason, forMs });
-    return pauses.filter((pause) => pause.holder === holder && pause.endsInMs > forMs);
+    const found = pauses.filter((pause) => pause.holder === holder && pause.endsInMs > forMs);
+    if (found.length === 0) await client.operations.pause({ holder, reason, forMs });
+    return found;
   });
-  if (replaced.length > 0) printNotice(`This replaces a longer pause (${pausesText(replaced)})`);
+  if (longer.length > 0)
+    throw new ExitError(
+      EXIT_REFUSED,
+      `this would shorten an active pause (${pausesText(longer)}). End it with "funkctl resume" first, or add a separate pause with another --holder`,
+    );
   if (options.json) return printJson({ holder, reason, endsInMs: forMs });
   printLine(`Voluntary moves are paused for ${formatDuration(forMs)} (held by ${printable(holder)})`);
 }

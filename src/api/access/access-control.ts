@@ -29,7 +29,7 @@ export interface AccessControl {
    * Writes a record to the audit log. `method` has the form `service/method`, and `refusal` is undefined if the request
    * was allowed.
    */
-  record(caller: Caller, method: string, refusal: Refusal | undefined): void;
+  record(caller: Caller, method: string, refusal: Refusal | undefined, options?: RecordOptions): void;
   /** Returns true if the cached users are too old to allow this request without calling `settle` first. */
   isOutdated?(caller: Caller, need: AccessRequirement): boolean;
   /** Returns the most recent records, oldest first. */
@@ -49,6 +49,13 @@ export interface AccessControl {
    * Returns a function that removes the listener.
    */
   onChange(listener: () => void): () => void;
+}
+
+export interface RecordOptions {
+  /** Whether a caller may make thousands of these requests, so that only a few of them are recorded. */
+  readonly isBulk?: boolean;
+  /** The applied log index from before the request, if the request is recorded after it has been executed. */
+  readonly logIndex?: number;
 }
 
 /** An entry in the audit log. It does not include the content of the request. */

@@ -7,7 +7,7 @@ import { appendFile } from 'node:fs/promises';
 import type { Caller, Refusal } from '../../model/security/access.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import type { AuditRecord } from '../../api/access/access-control.ts';
+import type { AuditRecord, RecordOptions } from '../../api/access/access-control.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 
 const RECORDS_MAX = 1_000;
@@ -16,6 +16,11 @@ const RECORDS_MAX = 1_000;
  * written.
  */
 const LINES_PER_SECOND = 100;
+/**
+ * The number of bulk requests with the same user and method that are recorded per minute, and that are kept in memory.
+ * Otherwise, retrying 1,000 dead letters would displace all other records, and use up the lines of each second.
+ */
+const BULK_RECORDS_MAX = 10;
 
 export interface AuditLogOptions {
   /** The path of the audit file, which gets one line per record. If it is undefined, records go to the logger. */
@@ -39,6 +44,10 @@ export class AuditLog {
   #second = 0;
   #linesInSecond = 0;
   #unwritten = 0;
+  #minute = 0;
+  readonly #bulkInMinute: Map<string, number> = new Map();
+  /** For each record of a bulk request, its user and method. */
+  readonly #bulkSources: WeakMap<AuditRecord, string> = new WeakMap();
   readonly #pending: PendingLine[] = [];
   #writing: Promise<void> | undefined;
 
@@ -56,10 +65,12 @@ export class AuditLog {
     who: { readonly user: string | undefined; readonly node: NodeId | undefined },
     method: string,
     refusal: Refusal | undefined,
+    { isBulk = false, logIndex }: RecordOptions = {},
   ): void {
     const { wall, appliedIndex } = this.#options;
     const outcome = refusal?.reason ?? 'allowed';
-    const record = { at: wall(), address, ...who, method, outcome, logIndex: appliedIndex() };
+    const record = { at: wall(), address, ...who, method, outcome, logIndex: logIndex ?? appliedIndex() };
+    if (isBulk && !this.#admitBulk(record)) return;
     this.#newest.push(record);
     if (this.#newest.length > RECORDS_MAX) this.#newest.shift();
     this.#write(record);
@@ -69,6 +80,24 @@ export class AuditLog {
   /** Resolves when all pending lines have been written to the file. */
   async written(): Promise<void> {
     await this.#writing;
+  }
+
+  /** Returns false if the record is only counted. Otherwise, it makes room among the records with the same source. */
+  #admitBulk(record: AuditRecord): boolean {
+    const minute = Math.floor(record.at / 60_000);
+    if (minute !== this.#minute) this.#bulkInMinute.clear();
+    this.#minute = minute;
+    const source = JSON.stringify([record.user, record.node, record.method]);
+    const count = this.#bulkInMinute.get(source) ?? 0;
+    if (count >= BULK_RECORDS_MAX) {
+      this.#unwritten += 1;
+      return false;
+    }
+    this.#bulkInMinute.set(source, count + 1);
+    this.#bulkSources.set(record, source);
+    const oldest = this.#newest.filter((kept) => this.#bulkSources.get(kept) === source).at(-BULK_RECORDS_MAX);
+    if (oldest !== undefined) this.#newest.splice(this.#newest.indexOf(oldest), 1);
+    return true;
   }
 
   #write({ at, ...record }: AuditRecord): void {

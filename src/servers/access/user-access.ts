@@ -4,7 +4,7 @@
  */
 import { settledWithin } from '../../io/with-timeout.ts';
 import { whenBudgetAllows } from '../../io/pacing/job-queues.ts';
-import type { AccessControl, AuditRecord, Logins } from '../../api/access/access-control.ts';
+import type { AccessControl, AuditRecord, Logins, RecordOptions } from '../../api/access/access-control.ts';
 import { ANONYMOUS, isPrivileged } from '../../api/access/access-control.ts';
 import { toAccessError } from '../../api/access/access-errors.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
@@ -245,14 +245,14 @@ export class UserAccess implements AccessControl, Logins {
     return { user, node: undefined, shown, endsAt, rights, roles, permissions };
   }
 
-  record(caller: Caller, method: string, refusal: Refusal | undefined): void {
+  record(caller: Caller, method: string, refusal: Refusal | undefined, options?: RecordOptions): void {
     // Anyone on the network can cause these, so they must not displace the audit log and the event history.
     if (!this.#requiresCredentials() && this.isRestricted(caller)) {
       if (refusal?.kind === 'untrusted') this.#options.protectedMode?.log(caller, method);
       return;
     }
     const { user, node } = this.principalOf(caller);
-    this.#options.audit?.add(caller, { user, node }, method, refusal);
+    this.#options.audit?.add(caller, { user, node }, method, refusal, options);
   }
 
   audit(limit: number): readonly AuditRecord[] {

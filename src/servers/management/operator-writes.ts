@@ -1,21 +1,19 @@
 /**
  * Records the `funk.v1.Kv` writes that are operator actions. Applications write all the time, so writes are not audited
- * in general. But the recipes never use this service, so a call that deletes one of their keys overrides them.
+ * in general. But the recipes never use this service, so a call that deletes one of their keys overrides them. A
+ * range deletion can do the same without naming such a key.
  */
-import type { NodeHandle } from '../../api/node-handle.ts';
 import type { KvDone } from '../../api/kv/kv-errors.ts';
-import { binaryText, EMPTY_BYTES } from '../../base/bytes.ts';
-import { type KeyRange, type KvMutation, type KvResult, NO_LEASE } from '../../model/kv/kv.ts';
+import { binaryText } from '../../base/bytes.ts';
+import { type KeyRange, type KvMutation, type KvOperation, type KvResult, NO_LEASE } from '../../model/kv/kv.ts';
 import type { Caller } from '../../model/security/access.ts';
 import { parseResourceKey, resourceKindIn } from '../../model/workloads/lock-keys.ts';
 import { parseJobKey } from '../../model/workloads/recipe-keys.ts';
 import { callerName, type HandlerContext } from './rpc.ts';
 
-/** An etcd client's lock ends with its lease ID, but so do many other keys. */
-const LEASE_SUFFIX = /\/[\da-f]{8,16}$/;
-const LEASE_SUFFIX_BYTES = 17;
 const DOT = 0x2e;
 const DEAD_LETTER = 'retry or remove a dead letter';
+const RANGE = 'delete a range';
 
 export interface OperatorWrite {
   readonly caller: Caller;
@@ -31,42 +29,56 @@ export function sendRecorded(
   { caller, method, mutation, isFromConsole }: OperatorWrite,
   send: () => Promise<KvDone>,
 ): Promise<KvDone> {
+  // Without authentication there is no audit log, and only the console's releases go to the event history.
+  if (!access.isEnforced && !isFromConsole) return send();
   const operations = mutation.kind === 'txn' ? [...mutation.success, ...mutation.failure] : [mutation];
-  const found = operations.flatMap((one) => (one.kind === 'delete' && describeDeletion(handle, one)) || []);
-  const sent = send();
-  if (found.length === 0 && !isFromConsole) return sent;
-  const record = async (): Promise<KvDone> => {
-    const action = (await Promise.all(found)).find((text) => text !== undefined);
-    if (action === undefined && !isFromConsole) return await sent;
-    if (access.isEnforced) access.record(caller, action === undefined ? method : `${method} (${action})`, undefined);
-    const done = await sent;
-    // Thousands of dead letters can be retried at once, which would displace the rest of the history.
-    if (action !== undefined && action !== DEAD_LETTER && hasDeleted(done.result))
+  const deletions = operations.filter((one) => one.kind === 'delete');
+  const requested = deletions.map(describeRequest).find((text) => text !== undefined);
+  const dependsOnResult = deletions.some(({ prevKv, rangeEnd }) => prevKv || rangeEnd.length > 0);
+  if (requested === undefined && !dependsOnResult && !isFromConsole) return send();
+  const logIndex = handle.view().appliedIndex;
+  const record = (result: KvResult | undefined): void => {
+    const action = requested ?? (result && describeResult(mutation, result));
+    if (action === undefined && !isFromConsole) return;
+    // Applications also delete ranges, and thousands of dead letters can be retried at once.
+    const isBulk = action === DEAD_LETTER || action === RANGE;
+    if (access.isEnforced)
+      access.record(caller, action === undefined ? method : `${method} (${action})`, undefined, { isBulk, logIndex });
+    if (action !== undefined && !isBulk && result !== undefined && hasDeleted(result))
       history?.note({ kind: 'command', what: 'done', text: action, by: callerName(access, caller) });
-    return done;
   };
-  // The write can fail before `record` waits for it.
-  sent.catch(() => undefined);
-  return record();
+  return send().then(
+    (done) => {
+      record(done.result);
+      return done;
+    },
+    (error: unknown) => {
+      // The write may have taken effect anyway.
+      record(undefined);
+      throw error;
+    },
+  );
 }
 
-/** Returns undefined if the deletion is certainly not an operator action. */
-function describeDeletion(handle: NodeHandle, { key, rangeEnd }: KeyRange): Promise<string | undefined> | undefined {
-  const text = key.includes(DOT) ? binaryText(key) : '';
+function describeRequest({ key }: KeyRange): string | undefined {
+  if (!key.includes(DOT)) return undefined;
+  const text = binaryText(key);
   const kind = resourceKindIn(text);
-  if (kind !== undefined) return Promise.resolve(`force-release: ${kind}`);
+  if (kind !== undefined) return `force-release: ${kind}`;
   const job = parseJobKey(text);
-  if (job?.kind === 'queue' && text.startsWith(`${job.prefix}failed/`)) return Promise.resolve(DEAD_LETTER);
-  if (rangeEnd.length > 0 || !LEASE_SUFFIX.test(binaryText(key.subarray(-LEASE_SUFFIX_BYTES)))) return undefined;
-  // This node serves the read from its own copy, before it has applied the deletion.
-  const query = { key, rangeEnd: EMPTY_BYTES, limit: 1, keysOnly: true, countOnly: false };
-  return handle.sendKv({ kind: 'read', query, consistency: 'stale' }).then(
-    ({ result }) => {
-      const lease = (result.kind === 'range' && result.kvs[0]?.lease) || NO_LEASE;
-      return parseResourceKey(binaryText(key), lease) && 'force-release: etcd lock';
-    },
-    () => undefined,
-  );
+  return job?.kind === 'queue' && text.startsWith(`${job.prefix}failed/`) ? DEAD_LETTER : undefined;
+}
+
+function describeResult(operation: KvMutation | KvOperation | undefined, result: KvResult): string | undefined {
+  if (operation?.kind === 'txn' && result.kind === 'txn') {
+    const executed = result.succeeded ? operation.success : operation.failure;
+    return result.results.map((one, at) => describeResult(executed[at], one)).find((text) => text !== undefined);
+  }
+  if (operation?.kind !== 'delete' || result.kind !== 'delete' || result.deleted === 0) return undefined;
+  if (operation.rangeEnd.length > 0) return RANGE;
+  // Only the lease distinguishes an etcd client's lock from a key such as `orders/12345678`.
+  const lease = result.prevs[0]?.lease ?? NO_LEASE;
+  return parseResourceKey(binaryText(operation.key), lease) && 'force-release: etcd lock';
 }
 
 function hasDeleted(result: KvResult): boolean {

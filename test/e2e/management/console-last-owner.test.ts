@@ -82,7 +82,9 @@ describe('the console of a cluster with one shard owner', { skip: skipWithout('c
     );
     const address = await first.endpoint('ep.clusterfunk.management');
     const { err } = await runHosted(['-e', address, 'pause', '--holder', 'console', '--reason', 'x', '--for', '15m']);
-    assert.match(err, /replaces a longer pause .*all night/);
+    assert.match(err, /would shorten an active pause .*all night.*funkctl resume/);
+    const kept = (await client.status()).status.pauses.find(({ holder }) => holder === 'console');
+    assert.equal(kept?.reason, 'all night');
   });
 
   it("shows the services' addresses", async () => {

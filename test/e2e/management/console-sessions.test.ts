@@ -26,9 +26,17 @@ function servedBy(page: Page, id: string): Promise<void> {
   return page.locator(`.fresh:not(.old) a:has-text("${id}")`).waitFor();
 }
 
+async function openInNewTab(page: Page, id: string): Promise<Page> {
+  const [tab] = await Promise.all([
+    page.context().waitForEvent('page'),
+    page.locator(`.strip.old a:text-is("${id}")`).click(),
+  ]);
+  await servedBy(tab, id);
+  return tab;
+}
+
 async function saveDraft(page: Page, cluster: OperatedCluster, draft: string): Promise<void> {
   await until('the edit is shown', async () => (await page.getByLabel('Config').inputValue()) === draft);
-  assert.doesNotMatch(page.url(), /drafts/);
   await cluster.expect('tasks show checks site-000000', /running/);
   await page.getByRole('button', { name: 'Save…' }).click();
   await confirm(page, 'Save', /^Done/);
@@ -42,14 +50,24 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
   });
   after(() => browser.close());
 
-  it('keeps an unsaved config when it switches to another node', async () => {
+  it('stays on a failed node until its unsaved config is discarded', async () => {
     await using cluster = new OperatedCluster(false);
     const [, second] = await startAll(cluster, 'n1', 'n2', 'n3');
     const page = await openPage(browser, `http://${second}/${TASK}`);
     await page.getByLabel('Config').fill('{ "note": "100% #1" }');
+    await page.getByText('Unsaved edit').waitFor();
     cluster.process('n2').signal('SIGKILL');
+    await page.getByText('You have unsaved edits').waitFor();
+    const tab = await openInNewTab(page, 'n3');
+    assert.equal(new URL(tab.url()).hash, TASK);
+    assert.doesNotMatch(await tab.getByLabel('Config').inputValue(), /note/);
+    await tab.close();
+    // The page would switch after its first failed attempt to reconnect.
+    for (const _ of [1, 2]) await page.waitForEvent('requestfailed', (request) => request.method() === 'GET');
+    assert.equal(page.url(), `http://${second}/${TASK}`);
+    assert.equal(await page.locator('.unsaved pre').textContent(), '{ "note": "100% #1" }');
+    await page.locator('.unsaved').getByRole('button', { name: 'Discard' }).click();
     await page.locator('.fresh:not(.old) a:not(:has-text("n2"))').waitFor();
-    await saveDraft(page, cluster, '{ "note": "100% #1" }');
     await page.close();
   });
 
@@ -88,6 +106,9 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
       await cluster.ctl('kv put shop/.lock/invoice/5-1 w1');
       await cluster.ctl('kv del shop/.lock/invoice/5-1');
       assert.match(await cluster.ctl('audit'), /root .*Kv\/Delete \(force-release: lock\) .*allowed/);
+      await cluster.ctl('kv put app/.lock/invoice/5-1 w1');
+      await cluster.ctl('kv del --prefix app/');
+      assert.match(await cluster.ctl('audit'), /root .*Kv\/Delete \(delete a range\) .*allowed/);
 
       const page = await openPage(browser, `https://${addresses[0]}/#/locks`, await tokenOf('cid', 'admin'));
       const [, endpoint = ''] =
@@ -103,14 +124,15 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
       await page.close();
     });
 
-    it('links to another node over HTTPS, which has the unsaved config', async () => {
+    it('links to another node over HTTPS, where the unsaved config can be pasted', async () => {
       const page = await openPage(browser, `https://${addresses[1]}/${TASK}`, await tokenOf('dan', 'admin'));
       await page.getByLabel('Config').fill(`{\n  "url": "https://example.com/?a=1&b=2",\n  "every": 5\n}`);
       const draft = await page.getByLabel('Config').inputValue();
       cluster.process('n2').signal('SIGKILL');
-      await page.locator('.strip.old a:text-is("n3")').click();
-      await servedBy(page, 'n3');
-      await saveDraft(page, cluster, draft);
+      const tab = await openInNewTab(page, 'n3');
+      await tab.getByLabel('Config').fill((await page.locator('.unsaved pre').textContent()) ?? '');
+      await saveDraft(tab, cluster, draft);
+      await tab.close();
       await page.close();
     });
 

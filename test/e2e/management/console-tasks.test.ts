@@ -55,7 +55,7 @@ it('counts, pages, searches and changes tasks', { skip: skipWithout('chromium') 
   await page.getByLabel('Config').fill('{"mine":1}');
   await cluster.ctl('tasks put checks z?<i>&#x {"theirs":2}');
   await perform('Save', 'config has changed since it was read');
-  await page.getByRole('button', { name: 'Discard my changes' }).click();
+  await page.getByRole('button', { name: 'Discard' }).click();
   await configIs('{"theirs":2}');
   await page.getByLabel('State').fill('{ "position": 5 }');
   await perform('Set state');

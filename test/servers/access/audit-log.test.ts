@@ -27,6 +27,25 @@ test('entries go to the node’s log, and a flood is reported only as a count', 
   assert.deepEqual([audit.read(5_000).length, audit.read(5_000)[0]?.method], [1_000, 'S/M201']);
 });
 
+test('bulk requests displace neither the records nor the lines of other requests and users', () => {
+  const lines: unknown[] = [];
+  const logger: Logger = { log: (_level, _event, { method }) => void lines.push(method), child: () => logger };
+  let now = 0;
+  const audit = new AuditLog({ file: undefined, logger, wall: () => now, appliedIndex: () => 7 });
+  audit.add(certified('ann'), ANN, 'S/First', undefined);
+  audit.add(certified('bob'), { user: 'bob', node: undefined }, 'S/Bulk', undefined, { isBulk: true, logIndex: 3 });
+  for (const minute of [0, 1, 2]) {
+    now = minute * 60_000;
+    for (let i = 0; i < 1_000; i++) audit.add(certified('ann'), ANN, 'S/Bulk', undefined, { isBulk: true });
+  }
+  audit.add(certified('ann'), ANN, 'S/Last', undefined);
+  assert.deepEqual(
+    audit.read(1_000).map(({ at, user, method, logIndex }) => `${at} ${user} ${method} ${logIndex}`),
+    ['0 ann S/First 7', '0 bob S/Bulk 3', ...Array(10).fill('120000 ann S/Bulk 7'), '120000 ann S/Last 7'],
+  );
+  assert.deepEqual([lines.length, lines.at(-1)], [33, 'S/Last']);
+});
+
 test('a dedicated audit file has one JSON line per entry, and is readable only by its owner', async () => {
   const folder = tempDir('audit');
   const file = join(folder, 'audit.json');

@@ -13,22 +13,26 @@ const LEASE = String(0x694d_77aa_9e38) as LeaseId;
 const deleting = (key: string) => ({ kind: 'delete', key: utf8(key), rangeEnd: EMPTY_BYTES, prevKv: false }) as const;
 
 /** Returns the audit records and the events that a write causes, in a store whose keys all have {@link LEASE}. */
-async function recordsOf(mutation: KvMutation, isFromConsole = false): Promise<string[]> {
+async function recordsOf(
+  mutation: KvMutation,
+  { isFromConsole = false, deleted = 1, isEnforced = true } = {},
+): Promise<string[]> {
   const records: string[] = [];
   const kv = { key: EMPTY_BYTES, value: EMPTY_BYTES, createRevision: 2, modRevision: 2, version: 1, lease: LEASE };
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }), {
-    kv: ({ request }) => ({
-      kind: 'done',
-      revision: 3,
-      result:
-        request.kind === 'read'
-          ? { kind: 'range', kvs: [kv], count: 1, more: false }
-          : { kind: 'delete', deleted: 1, prevs: [] },
-    }),
+    kv: ({ request }) => {
+      assert.equal(request.kind, 'mutate', 'recording a write must not cost a read');
+      const prevs = mutation.kind === 'delete' && mutation.prevKv ? [kv] : [];
+      return { kind: 'done', revision: 3, result: { kind: 'delete', deleted, prevs } };
+    },
   });
   const context: Parameters<typeof callKv>[0] = {
     handle,
-    access: { ...OPEN_ACCESS, isEnforced: true, record: (_, method) => void records.push(method) },
+    access: {
+      ...OPEN_ACCESS,
+      isEnforced,
+      record: (_, method, __, options) => void records.push(options?.isBulk ? `bulk ${method}` : method),
+    },
     history: { note: ({ text }) => void records.push(text), read: () => Promise.resolve([]) },
   };
   const caller = { address: '127.0.0.1:5', identity: undefined } as Parameters<typeof callKv>[1];
@@ -41,7 +45,7 @@ it('records the forced release of every kind of lock', async () => {
     [deleting('shop/.lock/x/5-1'), 'lock'],
     [deleting('shop/.read-write-lock/x/read/5-1'), 'read-write-lock'],
     [deleting('shop/.schedule/x/running'), 'schedule'],
-    [deleting('jobs/694d77aa9e38'), 'etcd lock'],
+    [{ ...deleting('jobs/694d77aa9e38'), prevKv: true }, 'etcd lock'],
     ...['shop/.election/x/', 'shop/.election/x', 'shop/.election/'].map(
       (prefix) => [{ ...deleting(''), ...prefixRange(utf8(prefix)) }, 'election'] as const,
     ),
@@ -54,13 +58,33 @@ it('records the forced release of every kind of lock', async () => {
 
 it('audits a change of a dead letter, and any write from the console', async () => {
   const txn = (key: string): KvMutation => ({ kind: 'txn', compares: [], success: [deleting(key)], failure: [] });
-  assert.deepEqual(await recordsOf(txn('shop/.queue/q/failed/1')), ['funk.v1.Kv/Txn (retry or remove a dead letter)']);
-  assert.deepEqual(await recordsOf(txn('shop/open'), true), ['funk.v1.Kv/Txn']);
+  assert.deepEqual(await recordsOf(txn('shop/.queue/q/failed/1')), [
+    'bulk funk.v1.Kv/Txn (retry or remove a dead letter)',
+  ]);
+  assert.deepEqual(await recordsOf(txn('shop/open'), { isFromConsole: true }), ['funk.v1.Kv/Txn']);
 });
 
 it("does not record an application's own deletions", async () => {
-  for (const key of ['shop/open', 'files/a.txt', 'sessions/3fa9c0de11223344', 'shop/.schedule/x/next'])
+  for (const key of [
+    'shop/open',
+    'files/a.txt',
+    'orders/12345678',
+    'sessions/3fa9c0de11223344',
+    'shop/.schedule/x/next',
+  ])
     assert.deepEqual(await recordsOf(deleting(key)), [], key);
+});
+
+it('audits a range deletion only if it has removed keys', async () => {
+  const range = { ...deleting(''), ...prefixRange(utf8('app/')) };
+  assert.deepEqual(await recordsOf(range), ['bulk funk.v1.Kv/Delete (delete a range)']);
+  assert.deepEqual(await recordsOf(range, { deleted: 0 }), []);
+});
+
+it("records only the console's releases without authentication", async () => {
+  const release = deleting('shop/.lock/x/5-1');
+  assert.deepEqual(await recordsOf(release, { isEnforced: false }), []);
+  assert.deepEqual(await recordsOf(release, { isEnforced: false, isFromConsole: true }), ['force-release: lock']);
 });
 
 it('leaves no other change that the console can make out of the audit log', () => {

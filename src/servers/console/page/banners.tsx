@@ -9,6 +9,7 @@ import { Advice } from './finding.tsx';
 import { useNodeLabels, usePageState, usePageContext, useElapsedSince } from './hooks.ts';
 import { NodeLink } from './node-name.tsx';
 import type { PageState } from './store.ts';
+import { UnsavedEdits } from './unsaved-edits.tsx';
 
 const INDICATORS = {
   old: 'Disconnected',
@@ -62,7 +63,7 @@ export function OutageBanner({ outage: { forMs: _, ...outage } }: { readonly out
 /** Shows a banner with the age of the data if updates have stopped, or a notice if the user is viewing a past state. */
 export function LinkState(): JSX.Element | null {
   const { store } = usePageContext();
-  const { clusterState, broken, heardAt, viewedAt } = usePageState();
+  const { clusterState, broken, heardAt, viewedAt, drafts } = usePageState();
   const age = useElapsedSince(heardAt);
   const labels = useNodeLabels();
   if (broken?.needsLogin === true)
@@ -72,27 +73,34 @@ export function LinkState(): JSX.Element | null {
         <button type="button" onClick={() => location.reload()}>
           Log in again
         </button>
+        <UnsavedEdits />
       </div>
     );
   if (broken !== undefined) {
     const others = clusterState === undefined ? [] : otherConsoles(clusterState);
+    const hasEdits = drafts.size > 0;
+    const target = hasEdits ? '_blank' : undefined;
     return (
       <div class="strip old" role="alert">
         <b>Not connected: {broken.reason}.</b>
         {clusterState !== undefined && ` The data below is ${formatDuration(age, 'short')} old.`}
         {!broken.isRefused && ' Reconnecting…'}
+        {hasEdits && ' You have unsaved edits, which exist only in this tab.'}
         {others.length > 0 && (
           <span>
             {' '}
-            Switch to another node:{' '}
+            {hasEdits ? 'Open another node in a new tab:' : 'Switch to another node:'}{' '}
             {others.slice(0, 4).map(({ name, origin }) => (
-              <a key={name} href={store.urlOn(origin)}>
+              <a key={name} href={`${origin}/${location.hash}`} target={target}>
                 {labels.of(name)}
               </a>
             ))}
           </span>
         )}{' '}
-        <a href="?plain">Plain status page</a>
+        <a href="?plain" target={target}>
+          Plain status page
+        </a>
+        <UnsavedEdits />
       </div>
     );
   }

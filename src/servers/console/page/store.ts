@@ -1,7 +1,6 @@
 /** The page's state store, which holds the current cluster state and its history. */
 import type { Action } from '../view/action.ts';
 import { type TimelineEvent, timelineEventsBetween } from '../view/timeline-events.ts';
-import { type Drafts, splitDrafts, withDrafts } from '../view/drafts.ts';
 import type { StateSpan } from '../view/events.ts';
 import type { ClusterStateMessage } from '../view/messages.ts';
 import { type ClusterState, withMessage } from '../view/cluster-state.ts';
@@ -18,8 +17,6 @@ const TIMELINE_EVENTS_MAX = 500;
 /** A hidden tab has no stream, but its title still shows an outage. Browsers may stretch this to a minute. */
 const HIDDEN_POLL_MS = 10_000;
 const CALLER_TIMEOUT_MS = 30_000;
-/** Browsers refuse longer URLs. */
-const URL_LENGTH_MAX = 1_000_000;
 
 export interface HistoryEntry extends StateSpan {
   readonly clusterState: ClusterState;
@@ -41,7 +38,8 @@ export interface PageState {
   readonly caller: PageCaller | undefined;
   /** The action that is awaiting the user's confirmation. */
   readonly action: Action | undefined;
-  readonly drafts: Drafts;
+  /** The unsaved edits of tasks, by the JSON of `[set, key, label]`. They may hold secrets, so they stay in this page. */
+  readonly drafts: ReadonlyMap<string, TaskValue>;
   /** Views refetch their data when this changes: after an action, a reconnect or a change of the user's permissions. */
   readonly refreshes: number;
 }
@@ -76,9 +74,6 @@ export class PageStore {
   }
 
   run(): void {
-    const { hash, drafts } = splitDrafts(location.hash);
-    if (hash !== location.hash) history.replaceState(null, '', hash);
-    this.#change({ drafts });
     const follower: Follower = {
       onMessage: (message) => this.take(message),
       onAccessChange: () => {
@@ -148,11 +143,6 @@ export class PageStore {
     this.#change({ drafts });
   }
 
-  /** Returns the URL of the current view, with its unsaved edits, on another node. */
-  urlOn(origin: string): string {
-    return `${origin}/${withDrafts(location.hash, this.#known.drafts)}`;
-  }
-
   refresh(): void {
     this.#change({ refreshes: this.#known.refreshes + 1 });
   }
@@ -181,11 +171,15 @@ export class PageStore {
     // Do not fail over automatically on HTTPS, because the browser might unexpectedly prompt for a password or
     // certificate for the other node.
     if (location.protocol !== 'http:' || this.#newest?.node.certificate !== null) return;
-    // Navigating away would lose the result of the user's pending action.
-    if (this.#known.action !== undefined) return;
+    if (!this.#mayNavigate()) return;
     const other = await bestResponding(otherConsoles(this.#newest), responds);
-    const url = other && this.urlOn(other.origin);
-    if (url !== undefined && url.length <= URL_LENGTH_MAX && this.#known.broken !== undefined) location.replace(url);
+    if (other !== undefined && this.#mayNavigate()) location.replace(`${other.origin}/${location.hash}`);
+  }
+
+  /** Navigating away would lose the user's unsaved edits, or the result of their pending action. */
+  #mayNavigate(): boolean {
+    const { broken, action, drafts } = this.#known;
+    return broken !== undefined && action === undefined && drafts.size === 0;
   }
 }
 

@@ -16,6 +16,7 @@ import { Filter, LongText, Pager } from './lists.tsx';
 import { LoadState } from './load-state.tsx';
 import { NodeLink } from './node-name.tsx';
 import { PlainTable } from './plain-table.tsx';
+import { UnsavedEdits } from './unsaved-edits.tsx';
 import { type PolledResult, usePolled } from './use-polled.ts';
 
 const POLL_INTERVAL_MS = 3_000;
@@ -148,7 +149,15 @@ interface TaskDetailsProps {
 function TaskDetails({ set, taskKey: key, kind }: TaskDetailsProps): JSX.Element {
   const polled = useTasksCall<Tasks>('GetTask', { set, key });
   const task = polled.response?.tasks[0];
-  if (task === undefined) return <LoadState polled={polled} />;
+  const { broken } = usePageState();
+  if (task === undefined)
+    return (
+      <>
+        <LoadState polled={polled} />
+        {/* The task may have been deleted. While the page is disconnected, the banner shows the edits. */}
+        {polled.problem !== undefined && broken === undefined && <UnsavedEdits />}
+      </>
+    );
   return (
     <div class="task-list">
       <LoadState polled={polled} />
@@ -211,9 +220,14 @@ function ValueEditor({ task, label, stored, save, remove }: ValueEditorProps): J
       {isOutdated && (
         <p role="alert">
           The {name} has changed since you began to edit it, so your edit cannot be saved.{' '}
-          {label === 'State' && 'Pause the task to keep it from saving. '}
+          {label === 'State' && 'Pause the task to keep it from saving.'}
+        </p>
+      )}
+      {draft !== undefined && (
+        <p>
+          Unsaved edit{' '}
           <button type="button" class="action small" onClick={discard}>
-            Discard my changes
+            Discard
           </button>
         </p>
       )}

@@ -1,5 +1,6 @@
 /** The actions for a queue's dead letters. They run the code of `funkctl queues` in the page. */
 import { type DeadLetterChange, DeadLetters, type DeadLetterStore } from '../../../api/dead-letter-changes.ts';
+import { errorMessage } from '../../../model/text/error-text.ts';
 import { shellOperands } from '../../../model/text/printed-text.ts';
 import { type JobName, recipePrefix } from '../../../model/workloads/recipe-keys.ts';
 import type { Action, CallNode } from './action.ts';
@@ -27,7 +28,12 @@ export function deadLetterAction(change: DeadLetterChange, { namespace, name }: 
     ...(change === 'remove' && { typed: name }),
     perform: async (call) => {
       const letters = new DeadLetters(storeOf(call), recipePrefix(namespace, 'queue', name));
-      await letters.change(change, id === undefined ? undefined : [id]);
+      await letters.change(change, id === undefined ? undefined : [id]).catch((cause: unknown) => {
+        if (letters.changed.length === 0) throw cause;
+        // A write whose response was lost may also have taken effect.
+        const done = `${countText(letters.changed.length)} ${change === 'retry' ? 'retried' : 'removed'}`;
+        throw new Error(`${errorMessage(cause)} (at least ${done} before the error)`, { cause });
+      });
       const { changed, missing, inUse } = letters;
       if (missing.length > 0) throw new Error('the dead letter has already been retried or removed');
       if (inUse.length === 0) return {};

@@ -177,7 +177,8 @@ export function releaseAction(
     request: {
       // Compare the token, because the same process may have reacquired the resource under the same key.
       compares: [{ key: keyBase64, target: 'createRevision', relation: 'equal', number: token }],
-      success: [{ delete: { key: keyBase64 } }],
+      // The deleted entry's lease identifies an etcd client's lock for the audit log.
+      success: [{ delete: { key: keyBase64, prevKv: true } }],
       failure: [],
     },
     unlessSucceeded: 'it has already been released',

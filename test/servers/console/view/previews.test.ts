@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { it } from 'node:test';
+import { performAction } from '../../../../src/servers/console/view/action.ts';
 import { actionsFor } from '../../../../src/servers/console/view/actions.ts';
-import { splitDrafts, withDrafts } from '../../../../src/servers/console/view/drafts.ts';
+import { deadLetterAction } from '../../../../src/servers/console/view/dead-letter-actions.ts';
 import type { HoldStatus } from '../../../../src/servers/console/view/lock-resources.ts';
 import { toMemberRows } from '../../../../src/servers/console/view/member-rows.ts';
 import { pauseAction, releaseAction } from '../../../../src/servers/console/view/placement-actions.ts';
@@ -61,11 +62,16 @@ it('the command that saves a config is readable, and sh passes the same value', 
   }
 });
 
-it("unsaved edits travel in a URL's fragment, and malformed ones are dropped", () => {
-  const drafts = new Map([['["checks","a","Config"]', { json: '{"a":"#drafts=é%"}', revision: 7 }]]);
-  const hash = '#/tasks/checks?key=a';
-  assert.deepEqual(splitDrafts(new URL(`http://n2/${withDrafts(hash, drafts)}`).hash), { hash, drafts });
-  assert.equal(withDrafts(hash, new Map()), hash);
-  for (const bad of ['%', '5', '[1]', '[["a",{"json":1}]]'])
-    assert.deepEqual(splitDrafts(`${hash}#drafts=${bad}`), { hash, drafts: new Map() });
+it('a partly completed "Retry all" reports how many dead letters it has retried', async () => {
+  const keys = ['a', 'b', 'c'].map((id) => btoa(`shop/.queue/q/failed/${id}`));
+  let writes = 0;
+  const call = async <Response>(method: string, request: { key?: string; limit?: number }): Promise<Response> => {
+    if (method.endsWith('Txn') && ++writes === 3) throw new Error('there is no leader');
+    const found = request.limit === 0 ? keys.filter((key) => key === request.key) : keys;
+    const kvs = found.map((key) => ({ key, value: btoa('{"value":1}'), modRevision: 2 }));
+    return { kvs, more: false, succeeded: true } as Response;
+  };
+  await assert.rejects(performAction(deadLetterAction('retry', { namespace: 'shop', name: 'q' }), call), {
+    message: 'there is no leader (at least 2 retried before the error)',
+  });
 });
