@@ -66,7 +66,7 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
     for (const _ of [1, 2]) await page.waitForEvent('requestfailed', (request) => request.method() === 'GET');
     assert.equal(page.url(), `http://${second}/${TASK}`);
     assert.equal(await page.locator('.unsaved pre').textContent(), '{ "note": "100% #1" }');
-    await page.locator('.unsaved').getByRole('button', { name: 'Discard' }).click();
+    await page.locator('.unsaved button').click();
     await page.locator('.fresh:not(.old) a:not(:has-text("n2"))').waitFor();
     await page.close();
   });

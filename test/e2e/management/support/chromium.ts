@@ -38,6 +38,7 @@ export interface Page {
   url(): string;
   route(url: string, handler: (route: { fulfill(response: object): Promise<void> }) => unknown): Promise<void>;
   unroute(url: string): Promise<void>;
+  waitForEvent(event: 'requestfailed', matches: (request: { method(): string }) => boolean): Promise<unknown>;
   waitForURL(url: string): Promise<void>;
 }
 
@@ -45,6 +46,7 @@ interface Context {
   newCDPSession(page: Page): Promise<DebugSession>;
   newPage(): Promise<Page>;
   setDefaultTimeout(ms: number): void;
+  waitForEvent(event: 'page'): Promise<Page>;
   /** Sets what the user enters when the browser next prompts for a login. */
   setHTTPCredentials(login: Login): Promise<void>;
 }
