@@ -4,7 +4,7 @@ import { it } from 'node:test';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import { indexByMethod, type MethodPolicy, METHODS } from '../../../src/api/management/methods.ts';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
-import type { KvMutation, LeaseId } from '../../../src/model/kv/kv.ts';
+import type { KvMutation, KvOperation, KvResult, LeaseId } from '../../../src/model/kv/kv.ts';
 import { prefixRange } from '../../../src/model/kv/prefix-range.ts';
 import { callKv } from '../../../src/servers/management/guarded-kv.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
@@ -22,8 +22,11 @@ async function recordsOf(
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }), {
     kv: ({ request }) => {
       assert.equal(request.kind, 'mutate', 'recording a write must not cost a read');
-      const prevs = mutation.kind === 'delete' && mutation.prevKv ? [kv] : [];
-      return { kind: 'done', revision: 3, result: { kind: 'delete', deleted, prevs } };
+      const resultOf = (one: KvMutation | KvOperation): KvResult =>
+        one.kind === 'txn'
+          ? { kind: 'txn', succeeded: true, results: one.success.map(resultOf) }
+          : { kind: 'delete', deleted, prevs: one.kind === 'delete' && one.prevKv ? [kv] : [] };
+      return { kind: 'done', revision: 3, result: resultOf(mutation) };
     },
   });
   const context: Parameters<typeof callKv>[0] = {
@@ -73,6 +76,15 @@ it("does not record an application's own deletions", async () => {
     'shop/.schedule/x/next',
   ])
     assert.deepEqual(await recordsOf(deleting(key)), [], key);
+});
+
+it('classifies a transaction by the operations that it has executed', async () => {
+  const release = { ...deleting('jobs/694d77aa9e38'), prevKv: true };
+  assert.deepEqual(await recordsOf({ kind: 'txn', compares: [], success: [release], failure: [] }), [
+    'funk.v1.Kv/Txn (force-release: etcd lock)',
+    'force-release: etcd lock',
+  ]);
+  assert.deepEqual(await recordsOf({ kind: 'txn', compares: [], success: [deleting('a')], failure: [release] }), []);
 });
 
 it('audits a range deletion only if it has removed keys', async () => {
