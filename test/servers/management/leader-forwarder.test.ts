@@ -62,7 +62,10 @@ describe('a forwarded call', () => {
     const tags = { 'ep.management': `127.0.0.1:${(silent.address() as AddressInfo).port}` };
     cluster.follower.handle.change({ members: [fakeMember({ name: 'n3', tags })] });
     using client = await connectManagement(cluster.follower.address);
-    const calls = Array.from({ length: 65 }, () => client.status({ node: 'n3' }).then(String, String));
+    using other = await connectManagement(cluster.follower.address);
+    const calls = Array.from({ length: 65 }, (_, at) =>
+      (at % 2 === 0 ? client : other).status({ node: 'n3' }).then(String, String),
+    );
     const first = await Promise.race(calls);
     silent.on('connection', (socket) => socket.destroy());
     for (const socket of sockets) socket.destroy();
