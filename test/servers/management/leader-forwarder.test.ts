@@ -62,15 +62,14 @@ describe('a forwarded call', () => {
     const tags = { 'ep.management': `127.0.0.1:${(silent.address() as AddressInfo).port}` };
     cluster.follower.handle.change({ members: [fakeMember({ name: 'n3', tags })] });
     using client = await connectManagement(cluster.follower.address);
-    using other = await connectManagement(cluster.follower.address);
-    const calls = Array.from({ length: 65 }, (_, at) =>
-      (at % 2 === 0 ? client : other).status({ node: 'n3' }).then(String, String),
-    );
-    const first = await Promise.race(calls);
+    const calls = Array.from({ length: 64 }, () => client.status({ node: 'n3' }).then(String, String));
+    const named = (): Promise<string> => client.status({ node: 'n2', timeoutMs: 300 }).then(() => 'served', String);
+    const during = await named();
     silent.on('connection', (socket) => socket.destroy());
     for (const socket of sockets) socket.destroy();
     await Promise.all(calls);
-    assert.match(first, /64 calls for other nodes' statuses are pending/);
+    assert.match(during, /64 calls for other nodes' statuses are pending/);
+    assert.equal(await named(), 'served');
   });
 
   it('is not sent a second time, after its caller has left, or by a node that is stopping', async () => {
