@@ -1,16 +1,16 @@
 /** Tests when a call is forwarded to another node, and what its caller learns if that fails. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
 import { Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { NotLeaderError, RefusedError } from '../../../src/api/handle-errors.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import { connectManagement } from '../../../src/client.ts';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
+import { getStatus } from '../../../src/servers/management/handlers/status.ts';
 import { LeaderForwarder, toForwardingError } from '../../../src/servers/management/leader-forwarder.ts';
+import type { HandlerContext } from '../../../src/servers/management/rpc.ts';
 import type { UnaryCall } from '../../../src/servers/management/unary-call.ts';
-import { fakeMember } from '../../fake-node-handle.ts';
+import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 import { until } from '../../support/until.ts';
 import { bearer } from '../access/users.ts';
 import { clusterOfTwo } from './cluster-of-two.ts';
@@ -52,24 +52,16 @@ describe('a forwarded call', () => {
   });
 
   it("for another node's status is refused while many are pending", async () => {
-    await using cluster = await clusterOfTwo();
-    const sockets = new Set<Socket>();
-    await using silent = createServer((socket) => sockets.add(socket.on('error', () => undefined))).listen(
-      0,
-      '127.0.0.1',
-    );
-    await once(silent, 'listening');
-    const tags = { 'ep.management': `127.0.0.1:${(silent.address() as AddressInfo).port}` };
-    cluster.follower.handle.change({ members: [fakeMember({ name: 'n3', tags })] });
-    using client = await connectManagement(cluster.follower.address);
-    const calls = Array.from({ length: 64 }, () => client.status({ node: 'n3' }).then(String, String));
-    const named = (): Promise<string> => client.status({ node: 'n2', timeoutMs: 300 }).then(() => 'served', String);
-    const during = await named();
-    silent.on('connection', (socket) => socket.destroy());
-    for (const socket of sockets) socket.destroy();
-    await Promise.all(calls);
-    assert.match(during, /64 calls for other nodes' statuses are pending/);
-    assert.equal(await named(), 'served');
+    const response = Promise.withResolvers<object>();
+    const forwarder = { forwardTo: () => response.promise };
+    const context = { handle: new FakeNodeHandle(fakeView()), forwarder } as unknown as HandlerContext;
+    const call = async (): Promise<unknown> =>
+      await getStatus(context, { ...CALL, request: { nodeId: 'other', probe: false } });
+    const pending = Array.from({ length: 64 }, call);
+    await assert.rejects(call(), { code: 'FUNK_BUSY' });
+    response.resolve({});
+    await Promise.all(pending);
+    await call();
   });
 
   it('is not sent a second time, after its caller has left, or by a node that is stopping', async () => {
