@@ -54,7 +54,7 @@ describe('a forwarded call', () => {
   it("for another node's status is refused while many are pending", async () => {
     const response = Promise.withResolvers<object>();
     const forwarder = { forwardTo: () => response.promise };
-    const context = { handle: new FakeNodeHandle(fakeView()), forwarder } as unknown as HandlerContext;
+    const context = { handle: new FakeNodeHandle(fakeView({ id: N1 })), forwarder } as unknown as HandlerContext;
     const call = async (): Promise<unknown> =>
       await getStatus(context, { ...CALL, request: { nodeId: 'other', probe: false } });
     const pending = Array.from({ length: 64 }, call);
