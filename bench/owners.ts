@@ -131,6 +131,7 @@ async function measureFailures(
   const leader = voters.find((voter) => voter.standing.leader === voter.id) as Funknode;
   printSpread('the same for the leader', [await timeReplacement(leader.id, () => leader.kill())], 'ms');
   await sleep(4_000);
+  record('leases lost in failovers', leaseLosses(survivors) - lossesBefore);
   print(`${leaseLosses(survivors) - lossesBefore} leases lost by the surviving owners`);
 }
 

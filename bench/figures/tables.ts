@@ -9,6 +9,7 @@ const FOLLOWER_FAILOVER = 'failover.js --victim follower --trials 5 --idle 0';
 const LIGHT_LOAD = 'light-load.js --calls put,read,lock --seconds 15';
 const ETCD_API = 'etcd-api.js --seconds 1 --rounds 5 --warm 15 --most 64';
 const IDLE = 'idle.js --nodes 3 --gossip-only 1 --peers yes --after 60 --seconds 30';
+const OWNERS = 'owners.js --owners 1000 --starts-per-second 50 --after 20 --seconds 15 --kills 1';
 const GOSSIP_SIZES: readonly number[] = [3, 10, 30];
 
 const SERVED = 'SIGKILL -> survivors Operational, map without the failed node';
@@ -137,7 +138,7 @@ function load(measure: Measure): string {
 function largeClusters(measure: Measure): string {
   const rows = Object.entries({
     '50 processes': 'many-nodes.js --nodes 50 --seconds 15 --after 10',
-    '1,000 lightweight owners': 'owners.js --owners 1000 --starts-per-second 50 --after 20 --seconds 15 --kills 1',
+    '1,000 lightweight owners': OWNERS,
   }).map(([nodes, command]) => {
     const run = measure(command);
     const cpu = ['leader', 'voter'].map((role) => figure(run.median(`${role}, CPU`), '%')).join(', ');
@@ -148,6 +149,14 @@ function largeClusters(measure: Measure): string {
     ['Nodes', 'Command', 'Start', 'Idle CPU: leader, voter', "A voter's RSS", 'Leases lost while idle'],
     rows,
   );
+}
+
+function largeFailover(measure: Measure): string {
+  const run = measure(OWNERS);
+  const owner = time(run.median("an owner is killed, until its shards' new owners are committed"));
+  const leader = time(run.median('the same for the leader'));
+  const losses = run.median('leases lost in failovers');
+  return `Among the 1,000 owners, a killed owner was replaced in ${owner}, and a killed leader in ${leader}. The other owners lost ${losses} leases meanwhile.`;
 }
 
 function longLinks(measure: Measure): string {
@@ -215,6 +224,7 @@ export const BLOCKS: Readonly<Record<string, (measure: Measure) => string>> = {
   idle,
   load,
   'large-clusters': largeClusters,
+  'large-failover': largeFailover,
   'long-links': longLinks,
   gossip,
   headlines,
