@@ -27,6 +27,7 @@ import {
   memberId,
   NO_INDEX,
   type NodeId,
+  type Term,
 } from '../../src/model/ids.ts';
 import type { Entry } from '../../src/model/cluster/log.ts';
 import {
@@ -91,7 +92,8 @@ export class LightOwner {
   #appliedIndex: LogIndex = NO_INDEX;
   #releasedVersion: LogIndex = NO_INDEX;
   #timing: Timing | undefined;
-  #leader = '';
+  #leader: NodeId | undefined;
+  #term: Term | undefined;
   #renewedThrough: MemberId | undefined;
   #isScheduled = false;
   #isStopped = false;
@@ -183,7 +185,7 @@ export class LightOwner {
 
   #onEntries(from: MemberId, message: Extract<PeerMessage, { kind: 'followEntries' }>): void {
     const now = this.#clock.monotonic();
-    if (!this.#client.onHeard(from, now)) return;
+    const isFollowed = this.#client.onHeard(from, now);
     const { log } = this.#cluster;
     const appliedBefore = this.#appliedIndex;
     const releasedBefore = this.#releasedVersion;
@@ -198,10 +200,12 @@ export class LightOwner {
     }
     // A node acknowledges immediately only if it loses shards, so this is the worst case for the voters.
     if (this.#releasedVersion > releasedBefore) this.#step({ kind: 'renewNow' });
+    if (!isFollowed) return;
     if (message.entries.length > 0 && this.#appliedIndex < message.commitIndex) this.#client.pollNow(now);
     const { leader, term } = message;
-    if (this.#leader === `${leader} ${term}`) return;
-    this.#leader = `${leader} ${term}`;
+    if (leader === this.#leader && term === this.#term) return;
+    this.#leader = leader;
+    this.#term = term;
     this.#step({ kind: 'leaderKnown', leader, term });
   }
 
@@ -226,7 +230,8 @@ export class LightOwner {
     this.#perform(effects, now);
     const { hasResponded } = this.#client;
     const voters = [...this.#cluster.voters.keys()];
-    const voter = this.#client.poll({ known: voters, possible: voters, respondedAt: this.sharding.respondedAt }, now);
+    const { respondedAt } = this.sharding;
+    const voter = this.#client.poll({ known: voters, possible: voters, respondedAt, leader: this.#leader }, now);
     if (voter !== undefined) {
       if (this.#renewedThrough !== voter) this.#step({ kind: 'renewNow' }, now);
       this.#send({ kind: 'follow', appliedIndex: this.#appliedIndex, reads: LAST_FEATURE }, hasResponded);

@@ -6,7 +6,7 @@ import { backoffMs } from '../../../base/backoff.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow, type Random } from '../../../base/random.ts';
 import { FAST_PACE, type FollowPace } from '../../../model/cluster/follow-pace.ts';
-import type { LogIndex, MemberId } from '../../../model/ids.ts';
+import { type LogIndex, type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import type { Entry } from '../../../model/cluster/log.ts';
 
 /** A follower switches voters if a response is overdue by this fraction of the retry interval (ownership.md O-16). */
@@ -34,6 +34,8 @@ const SEARCH_ROUND_MAX = 5;
  * would each open a link to every other, and a few would miss the real voters for most of a minute.
  */
 const ANY_NODE_EVERY = 8;
+/** Only one in this many attempts goes to the leader, because its failure is the usual reason why voters are silent. */
+const LEADER_EVERY = 3;
 /** The maximum number of followers per voter. It allows three voters to serve three thousand non-voters. */
 const FOLLOWERS_MAX = 2_048;
 const RECENT_ENTRIES_MAX = 2_000;
@@ -240,6 +242,8 @@ export interface FollowChoice {
    * from the leader (O-16).
    */
   readonly respondedAt: MonotonicMs;
+  /** The last known leader. */
+  readonly leader?: NodeId | undefined;
 }
 
 /** The follower's side, which tracks the followed voter and decides when to switch to another one. */
@@ -256,6 +260,8 @@ export class FollowClient {
   #gaveUpEarly = false;
   /** Whether the connection to the followed voter has broken since the last poll. */
   #isCutOff = false;
+  /** Whether that was the reason for the last switch. */
+  #wasCutOff = false;
   #nextPollAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #polledAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   pace: FollowPace = FAST_PACE;
@@ -319,10 +325,11 @@ export class FollowClient {
 
   /**
    * Switches voters immediately if the connection to the followed one has broken. The fast pace notices that soon
-   * enough. A voter that has not responded yet is given the usual time, so that dead voters are not tried in a loop.
+   * enough. The second unreachable voter in a row is given the usual time, so that dead voters are not tried in a loop.
    */
   onUnreachable(peer: MemberId, now: MonotonicMs): void {
-    if (peer !== this.#followed || this.pace === FAST_PACE || this.#heardAt <= this.#chosenAt) return;
+    if (peer !== this.#followed || this.pace === FAST_PACE) return;
+    if (this.#wasCutOff && this.#heardAt <= this.#chosenAt) return;
     this.#isCutOff = true;
     this.#nextPollAt = now;
   }
@@ -350,7 +357,7 @@ export class FollowClient {
 
   /** Returns the voter to poll, if a poll is due. Switches voters if the followed one is silent, cut off or gone. */
   poll(
-    { known, likely = [], possible, respondedAt }: FollowChoice,
+    { known, likely = [], possible, respondedAt, leader }: FollowChoice,
     now: MonotonicMs,
     toleratesSilence = false,
     isReceiving = false,
@@ -370,9 +377,12 @@ export class FollowClient {
       const fallback = likely.length > 0 && (this.#misses + 1) % ANY_NODE_EVERY > 0 ? likely : possible;
       const wanted = this.#misses <= known.length && known.length > 0 ? known : fallback;
       const others = wanted.filter((voter) => voter !== this.#followed);
-      const pool = others.length > 0 ? others : wanted;
+      const triesLeader = (this.#misses + 1) % LEADER_EVERY === 0;
+      const preferred = others.filter((voter) => (nodeIdOf(voter) === leader) === triesLeader);
+      const pool = [preferred, others].find(({ length }) => length > 0) ?? wanted;
       this.#followed = pool[randomBelow(this.#random, pool.length)];
       this.#chosenAt = now;
+      this.#wasCutOff = this.#isCutOff;
     }
     this.#isCutOff = false;
     return this.#followed;

@@ -409,7 +409,12 @@ export class Replica {
     // Switching voters would restart a transfer, which is worthwhile only to keep a lease.
     const isReceiving = followed !== undefined && this.catchUp.progress(now)?.from === nodeIdOf(followed);
     const toleratesSilence = isReceiving && now >= ownMember.shardingDriver.sharding.leaseUntil;
-    const voter = this.#client.poll(choice, now, toleratesSilence, isReceiving);
+    const voter = this.#client.poll(
+      { ...choice, leader: this.#followedLeader.leader },
+      now,
+      toleratesSilence,
+      isReceiving,
+    );
     if (voter === undefined) return;
     if (voter !== followed) this.#context.hasChanged = true;
     ownMember.shardingDriver.renewThrough(voter, now, effects);
@@ -457,7 +462,8 @@ export class Replica {
         this.#onFollowEntries(from, message, now, effects);
         return;
       case 'snapshotChunk':
-        if (message.forRaft || this.#isFollowResponse(from, now)) this.snapshots.onChunk(from, message, now, effects);
+        if (message.forRaft || (this.#acceptsFollowResponses(now) && this.#client.onHeard(from, now)))
+          this.snapshots.onChunk(from, message, now, effects);
         return;
       case 'snapshotAck':
         this.snapshots.onAck(from, message, now, effects);
@@ -682,11 +688,11 @@ export class Replica {
   }
 
   /**
-   * Returns true if a response from the followed voter should be accepted. A member that has a leader updates its state
-   * only from its own log, so that a late response cannot change state that the leader has already used for planning.
+   * A member that has a leader updates its state only from its own log, so that a late response cannot change state
+   * that the leader has already used for planning.
    */
-  #isFollowResponse(from: MemberId, now: MonotonicMs): boolean {
-    return !this.state.isLoading && !this.#hasLiveLeaderAt(now) && this.#client.onHeard(from, now);
+  #acceptsFollowResponses(now: MonotonicMs): boolean {
+    return !this.state.isLoading && !this.#hasLiveLeaderAt(now);
   }
 
   #onFollowEntries(
@@ -695,17 +701,21 @@ export class Replica {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    if (!this.#isFollowResponse(from, now)) return;
-    if (message.leader !== this.#followedLeader.leader || message.term !== this.#followedLeader.term)
-      this.#context.hasChanged = true;
-    this.#followedLeader = { leader: message.leader, term: message.term };
-    this.catchUp.onCommitIndex(from, message.commitIndex, now);
+    if (!this.#acceptsFollowResponses(now)) return;
+    const isFollowed = this.#client.onHeard(from, now);
+    if (isFollowed) {
+      if (message.leader !== this.#followedLeader.leader || message.term !== this.#followedLeader.term)
+        this.#context.hasChanged = true;
+      this.#followedLeader = { leader: message.leader, term: message.term };
+      this.catchUp.onCommitIndex(from, message.commitIndex, now);
+    }
+    // The entries of a previous voter count too, because it would not resend them in time if this node returned to it.
     const entries = entriesAfterApplied(message.entries, this.state.appliedIndex);
     if (entries.length > 0) {
       for (const entry of entries) if (!this.#applyOne(entry, now, effects)) return;
       this.#context.ownMember.onApplied(this.state.appliedIndex, now, effects);
-      if (this.state.appliedIndex < message.commitIndex) this.#client.pollNow(now);
-    } else if (message.entries.length > 0 && (message.entries[0]?.index ?? 0) > this.state.appliedIndex + 1) {
+      if (isFollowed && this.state.appliedIndex < message.commitIndex) this.#client.pollNow(now);
+    } else if (isFollowed && (message.entries[0]?.index ?? 0) > this.state.appliedIndex + 1) {
       this.#client.pollNow(now);
     }
   }
