@@ -4,7 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { FollowServer } from '../../../../src/core/cluster/replica/following.ts';
+import { FollowClient, FollowServer } from '../../../../src/core/cluster/replica/following.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { DEFAULT_TIMING } from '../../../../src/model/cluster/timing-steps.ts';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import { followPace } from '../../../../src/model/cluster/follow-pace.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
@@ -194,6 +196,56 @@ describe('a follower with a long lease', () => {
     const other = voters[1] as MemberId;
     assert.deepEqual([breakConnection(other, 2), breakConnection(LEADER, 3)], [LEADER, other]);
     assert.deepEqual([breakConnection(other, 4), replica.nextFollowDeadline()], [other, 3 + replica.pace.retryMs]);
+  });
+});
+
+describe('a follower whose voter falls silent', () => {
+  const voters = ['b', 'c', 'd'].map((node) => `${node}@0123456789abcdef` as MemberId);
+  const [, first, second] = voters as [MemberId, MemberId, MemberId];
+  const choice = { known: voters, possible: voters, respondedAt: 0, leader: 'b' as NodeId };
+  const pace = followPace({ ...DEFAULT_TIMING, clockDrift: 0.02 });
+
+  function createClient(seed: number): FollowClient {
+    const client = new FollowClient(new SeededRandom(seed));
+    client.pace = pace;
+    client.startWith(first, 0);
+    client.onHeard(first, 1);
+    return client;
+  }
+
+  it('O-16: tries the leader only after two other voters', () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      const client = createClient(seed);
+      const tried = [1, 2, 3].map((seconds) => client.poll(choice, seconds * 1_000));
+      assert.deepEqual(tried, [second, first, LEADER]);
+    }
+  });
+
+  it('O-16: does not wait for a voter that refuses the connection', () => {
+    const client = createClient(1);
+    assert.equal(client.poll(choice, 1_000), second);
+    client.onUnreachable(second, 1_001);
+    assert.equal(client.poll(choice, 1_001), first);
+  });
+
+  it('O-16: applies the entries that its previous voter still sends, but stays with the new one', () => {
+    const replica = createReplica('c1' as ClusterId);
+    replica.pace = pace;
+    const log = entries().slice(0, 3);
+    const push = (count: number, now: number): void => {
+      const message = {
+        leader: choice.leader,
+        term: TERM,
+        commitIndex: count as LogIndex,
+        entries: log.slice(0, count),
+      };
+      replica.onPeerMessage(first, { kind: 'followEntries', ...message }, now, []);
+    };
+    replica.follow(choice, 0, []);
+    push(1, 1);
+    replica.follow(choice, 1_000, []);
+    push(3, 1_001);
+    assert.deepEqual([replica.followed, replica.state.appliedIndex], [second, 3]);
   });
 });
 
