@@ -3,13 +3,16 @@
  * base64.
  */
 import { isUtf8 } from 'node:buffer';
-import { connectKv, type KeyValue, type KvClient, type KvKeys } from '../../../src/client.ts';
+import { CallRefusedError, connectKv, type KeyValue, type KvClient, type KvKeys } from '../../../src/client.ts';
 import { withReplica } from '../any-node.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
 import { readStreamStart } from '../../../src/io/user-file.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../../src/model/kv/kv.ts';
+
+/** etcd clients name the key of a lock after its lease. */
+const LEASE_SUFFIX = /\/[\da-f]{1,16}$/;
 
 export interface GetFlags {
   readonly prefix?: boolean;
@@ -69,9 +72,29 @@ export async function deleteKeys(key: string, { prefix, all }: DeleteFlags, opti
       EXIT_USAGE,
       'the prefix is empty, which deletes every key, including those of tasks, queues and entities: add --all to do that',
     );
-  const { revision, deleted } = await withKv(options, (kv, call) => kv.delete(selectKeys(key, prefix), call));
+  const { revision, deleted } = await withKv(options, (kv, call) =>
+    prefix !== true && LEASE_SUFFIX.test(key)
+      ? deletePossibleLock(kv, key, call)
+      : kv.delete(selectKeys(key, prefix), call),
+  );
   if (options.json) return printJson({ revision, deleted });
   printLine(`${deleted} deleted`);
+}
+
+/** Requests the deleted entry, if the user may read it, because the audit log recognizes a lock by the entry's lease. */
+async function deletePossibleLock(
+  kv: KvClient,
+  key: string,
+  call: { readonly timeoutMs: number },
+): ReturnType<KvClient['delete']> {
+  try {
+    const { revision, result } = await kv.mutate({ kind: 'delete', key, prevKv: true }, call);
+    return { revision, deleted: result.kind === 'delete' ? result.deleted : 0 };
+  } catch (error) {
+    if (error instanceof CallRefusedError && error.status === 'PERMISSION_DENIED')
+      return await kv.delete({ key }, call);
+    throw error;
+  }
 }
 
 /** Exits with code 1 if the comparison fails, or with code 4 if the outcome of the write is unknown. */

@@ -34,11 +34,12 @@ export function sendRecorded(
   const operations = mutation.kind === 'txn' ? [...mutation.success, ...mutation.failure] : [mutation];
   const deletions = operations.filter((one) => one.kind === 'delete');
   const requested = deletions.map(describeRequest).find((text) => text !== undefined);
-  const dependsOnResult = deletions.some(({ prevKv, rangeEnd }) => prevKv || rangeEnd.length > 0);
+  const attempted = deletions.some(({ rangeEnd }) => rangeEnd.length > 0) ? RANGE : undefined;
+  const dependsOnResult = attempted !== undefined || deletions.some(({ prevKv }) => prevKv);
   if (requested === undefined && !dependsOnResult && !isFromConsole) return send();
   const logIndex = handle.view().appliedIndex;
   const record = (result: KvResult | undefined): void => {
-    const action = requested ?? (result && describeResult(mutation, result));
+    const action = requested ?? (result === undefined ? attempted : describeResult(mutation, result));
     if (action === undefined && !isFromConsole) return;
     // Applications also delete ranges, and thousands of dead letters can be retried at once.
     const isBulk = action === DEAD_LETTER || action === RANGE;

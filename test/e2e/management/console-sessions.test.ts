@@ -7,6 +7,7 @@ import { credentialsDirectory, readCredentials } from '../../../src/io/tls/crede
 import { coordination } from '../../../src/recipes.ts';
 import { skipWithout } from '../../peers/peer.ts';
 import { freePort } from '../../support/ports.ts';
+import { SpawnedProcess } from '../../support/spawned-process.ts';
 import { until } from '../../support/until.ts';
 import { OperatedCluster } from '../applications/support/operated-cluster.ts';
 import { type Browser, confirm, openPage, type Page, perform, startChromium } from './support/chromium.ts';
@@ -78,6 +79,8 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
       username: '',
       password: await cluster.ctl(`token create ${user} --permission ${permission}`),
     });
+    const etcdEndpoint = async (): Promise<string> =>
+      /^n1\..*\.ep\.client=(\S+)$/m.exec(await cluster.ctl('endpoints --format namevalue'))?.[1] ?? '';
     before(async () => {
       addresses = await startAll(cluster, 'n1', 'n2', 'n3');
     });
@@ -111,17 +114,42 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
       assert.match(await cluster.ctl('audit'), /root .*Kv\/Delete \(delete a range\) .*allowed/);
 
       const page = await openPage(browser, `https://${addresses[0]}/#/locks`, await tokenOf('cid', 'admin'));
-      const [, endpoint = ''] =
-        /^n1\..*\.ep\.client=(\S+)$/m.exec(await cluster.ctl('endpoints --format namevalue')) ?? [];
       const credentials =
         readCredentials(credentialsDirectory({ XDG_CONFIG_HOME: join(cluster.directory, 'root') })).credentials[0] ??
         assert.fail();
-      await using shared = coordination(endpoint, { namespace: 'shop', credentials });
+      await using shared = coordination(await etcdEndpoint(), { namespace: 'shop', credentials });
       await shared.lock('report');
       await perform(page, 'Release');
       assert.match(await cluster.ctl('audit'), /cid .*Kv\/Txn \(force-release: lock\) .*allowed/);
       assert.match(await cluster.ctl('events --kind command'), /force-release: lock.*cid/);
       await page.close();
+    });
+
+    it("has the release of an etcd client's lock audited", { skip: skipWithout('etcdctl') }, async () => {
+      const certs = join(cluster.directory, 'certs');
+      await cluster.ctl(`certificate ${certs}`);
+      const files = ['--cacert', `${certs}/ca.crt`, '--cert', `${certs}/tls.crt`, '--key', `${certs}/tls.key`];
+      await using holder = new SpawnedProcess('etcdctl', [
+        '--endpoints',
+        `https://${await etcdEndpoint()}`,
+        ...files,
+        'lock',
+        'jobs',
+      ]);
+      const key = await holder.waitUntil('the lock', () => /^jobs\/\w+$/m.exec(holder.out)?.[0]);
+      assert.equal(await cluster.ctl(`kv del ${key}`), '1 deleted');
+      assert.match(await cluster.ctl('audit'), /root .*Kv\/Delete \(force-release: etcd lock\) .*allowed/);
+    });
+
+    it('lets a user who may only write delete a key that looks like a lock', async () => {
+      await cluster.ctl('kv put inbox/1f w1');
+      await cluster.ctl('role add inbox');
+      await cluster.ctl('role grant inbox write inbox/ --prefix');
+      const { password } = await tokenOf('eve', 'read');
+      await cluster.ctl('user grant eve --role inbox');
+      await cluster.ctl(`login --token ${password}`, { user: 'eve' });
+      await assert.rejects(cluster.ctl('kv get inbox/1f', { user: 'eve' }));
+      assert.equal(await cluster.ctl('kv del inbox/1f', { user: 'eve' }), '1 deleted');
     });
 
     it('links to another node over HTTPS, where the unsaved config can be pasted', async () => {

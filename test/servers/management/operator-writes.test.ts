@@ -15,13 +15,14 @@ const deleting = (key: string) => ({ kind: 'delete', key: utf8(key), rangeEnd: E
 /** Returns the audit records and the events that a write causes, in a store whose keys all have {@link LEASE}. */
 async function recordsOf(
   mutation: KvMutation,
-  { isFromConsole = false, deleted = 1, isEnforced = true } = {},
+  { isFromConsole = false, deleted = 1, isEnforced = true, fails = false } = {},
 ): Promise<string[]> {
   const records: string[] = [];
   const kv = { key: EMPTY_BYTES, value: EMPTY_BYTES, createRevision: 2, modRevision: 2, version: 1, lease: LEASE };
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }), {
     kv: ({ request }) => {
       assert.equal(request.kind, 'mutate', 'recording a write must not cost a read');
+      if (fails) throw new Error('the leader has changed');
       const resultOf = (one: KvMutation | KvOperation): KvResult =>
         one.kind === 'txn'
           ? { kind: 'txn', succeeded: true, results: one.success.map(resultOf) }
@@ -39,7 +40,8 @@ async function recordsOf(
     history: { note: ({ text }) => void records.push(text), read: () => Promise.resolve([]) },
   };
   const caller = { address: '127.0.0.1:5', identity: undefined } as Parameters<typeof callKv>[1];
-  await callKv(context, caller, { kind: 'mutate', mutation, session: undefined }, { isFromConsole });
+  const call = callKv(context, caller, { kind: 'mutate', mutation, session: undefined }, { isFromConsole });
+  await (fails ? assert.rejects(call) : call);
   return records;
 }
 
@@ -87,10 +89,11 @@ it('classifies a transaction by the operations that it has executed', async () =
   assert.deepEqual(await recordsOf({ kind: 'txn', compares: [], success: [deleting('a')], failure: [release] }), []);
 });
 
-it('audits a range deletion only if it has removed keys', async () => {
+it('audits a range deletion only if it may have removed keys', async () => {
   const range = { ...deleting(''), ...prefixRange(utf8('app/')) };
   assert.deepEqual(await recordsOf(range), ['bulk funk.v1.Kv/Delete (delete a range)']);
   assert.deepEqual(await recordsOf(range, { deleted: 0 }), []);
+  assert.deepEqual(await recordsOf(range, { fails: true }), ['bulk funk.v1.Kv/Delete (delete a range)']);
 });
 
 it("records only the console's releases without authentication", async () => {

@@ -81,7 +81,9 @@ function waitingWhileLockedOut(input: NodeStateInput, alive: ReadonlySet<MemberI
   const absent = voters.filter((member) => member !== input.self && !alive.has(member)).map(nodeIdOf);
   const nodes = absent.filter((node) => !otherSecret.includes(node));
   const needed = Math.floor(voters.length / 2) + 1 - (voters.length - nodes.length);
-  if (nodes.length === 0 || needed <= 0) return { reason: 'leader', nodes: [], since, advice: lockout };
+  // Only a voter checks the secrets of all voters.
+  const isUncertain = otherSecret.length > 0 && !voters.includes(input.self);
+  if (nodes.length === 0 || needed <= 0 || isUncertain) return { reason: 'leader', nodes: [], since, advice: lockout };
   const quorum = quorumAdvice(input, nodes, needed);
   return { reason: 'quorum', nodes, since, ...quorum, advice: `${lockout}; besides, ${quorum.advice}` };
 }

@@ -54,7 +54,7 @@ const UNPACED_FOLLOWERS_MAX = 16;
 const PUSH_PAUSE_MS_PER_FOLLOWER = 0.5;
 const PUSH_ENTRIES_MAX = 512;
 const PUSH_BYTES_MAX = 512 * 1024;
-/** The limit until a follower has applied something. A joining node asks several voters, and accepts only one. */
+/** The limit until a follower has applied something. A joining node asks several voters, and follows only one. */
 const TRIAL_BYTES = 64 * 1024;
 /** The extra time that a follower has to apply and report bulk data, once its link has delivered it. */
 const BULK_REPORT_MS = 500;
@@ -254,6 +254,8 @@ export class FollowClient {
   #chosenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The number of voters in a row that were chosen but never responded. */
   #misses = 0;
+  /** The number of voters in a row through which the leader has not responded. */
+  #failures = 0;
   /** The extra time for the followed voter's first responses. */
   #extraMs = 0;
   /** Whether a voter has responded after this node had given up on it, since the last switch. */
@@ -371,13 +373,14 @@ export class FollowClient {
     const hasLostContact = !toleratesSilence && (this.#isCutOff || this.#isSilent(respondedAt, now, isReceiving));
     if (!hasVoter || hasLostContact) {
       this.#misses = this.#heardAt > this.#chosenAt ? 0 : this.#misses + 1;
+      this.#failures = respondedAt > this.#chosenAt ? 0 : this.#failures + 1;
       if (this.#gaveUpEarly) this.#extraMs = Math.min(EXTRA_MS_MAX, 2 * this.#extraMs + this.pace.retryMs);
       if (now - this.#chosenAt > 2 * EXTRA_MS_MAX) this.#extraMs = 0;
       this.#gaveUpEarly = false;
       const fallback = likely.length > 0 && (this.#misses + 1) % ANY_NODE_EVERY > 0 ? likely : possible;
       const wanted = this.#misses <= known.length && known.length > 0 ? known : fallback;
       const others = wanted.filter((voter) => voter !== this.#followed);
-      const triesLeader = (this.#misses + 1) % LEADER_EVERY === 0;
+      const triesLeader = (this.#failures + 1) % LEADER_EVERY === 0;
       const preferred = others.filter((voter) => (nodeIdOf(voter) === leader) === triesLeader);
       const pool = [preferred, others].find(({ length }) => length > 0) ?? wanted;
       this.#followed = pool[randomBelow(this.#random, pool.length)];

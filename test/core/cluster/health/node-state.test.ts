@@ -288,8 +288,8 @@ describe('the state tracker', () => {
 
 describe('a node that a secret has cut off', () => {
   it('also names the voters that are down, if the quorum needs them', () => {
-    const voters = [...'abcde'].map((name) => `${name}@0000000000000000` as MemberId);
-    const waitingWith = (tag: string): string => {
+    const waitingWith = (tag: string, names = 'abcde'): string => {
+      const voters = [...names].map((name) => `${name}@0000000000000000` as MemberId);
       const input = { leader: undefined, aliveOthers: () => [], healthTag: () => tag };
       const waiting = deriveWaiting(nodeState({ ...input, configuration: { ...EMPTY_CONFIGURATION, voters } }));
       assert.match(waiting?.advice ?? '', /their secrets differ/);
@@ -297,5 +297,6 @@ describe('a node that a secret has cut off', () => {
     };
     assert.equal(waitingWith('otherSecret=b,c'), 'leader ');
     assert.equal(waitingWith('otherSecret=b'), 'quorum c,d,e');
+    assert.equal(waitingWith('otherSecret=b', 'bcd'), 'leader ', 'a non-voter has not checked c and d');
   });
 });

@@ -202,7 +202,7 @@ describe('a follower with a long lease', () => {
 describe('a follower whose voter falls silent', () => {
   const voters = ['b', 'c', 'd'].map((node) => `${node}@0123456789abcdef` as MemberId);
   const [, first, second] = voters as [MemberId, MemberId, MemberId];
-  const choice = { known: voters, possible: voters, respondedAt: 0, leader: 'b' as NodeId };
+  const choice = { known: voters, possible: voters, respondedAt: 1, leader: 'b' as NodeId };
   const pace = followPace({ ...DEFAULT_TIMING, clockDrift: 0.02 });
 
   function createClient(seed: number): FollowClient {
@@ -219,6 +219,16 @@ describe('a follower whose voter falls silent', () => {
       const tried = [1, 2, 3].map((seconds) => client.poll(choice, seconds * 1_000));
       assert.deepEqual(tried, [second, first, LEADER]);
     }
+  });
+
+  it('O-16: also tries the leader if the other voters respond, but cannot reach it', () => {
+    const client = createClient(1);
+    const tried = [2_000, 4_000, 6_000].map((now) => {
+      const voter = client.poll(choice, now) as MemberId;
+      client.onHeard(voter, now + 1);
+      return voter;
+    });
+    assert.deepEqual(tried, [second, first, LEADER]);
   });
 
   it('O-16: does not wait for a voter that refuses the connection', () => {
