@@ -1,6 +1,6 @@
 /** A management client's connection. The channel is replaced when the credentials are renewed or a call times out. */
 import { type ChannelOptions, type Client, connectivityState } from '@grpc/grpc-js';
-import { closeWhenSettled, isSettingUp } from '../io/channels/channel.ts';
+import { closeWhenIdle, isSettingUp } from '../io/channels/channel.ts';
 import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
@@ -28,7 +28,7 @@ export class ClientConnection {
   readonly #home: HomeCluster;
   readonly #ownsHome: boolean;
   #cachedClient: { readonly client: Client; readonly version: unknown } | undefined;
-  /** The replaced clients whose calls may still need a connection. */
+  /** The replaced clients that still have calls. */
   #retired: readonly Client[] = [];
   #isClosed = false;
 
@@ -111,7 +111,7 @@ export class ClientConnection {
   }
 
   #retire(client: Client): void {
-    closeWhenSettled(client);
+    closeWhenIdle(client);
     this.#retired = [...this.#retired, client].filter(
       (one) => one.getChannel().getConnectivityState(false) !== connectivityState.SHUTDOWN,
     );

@@ -25,6 +25,7 @@ interface Request {
   readonly args: Parameters<grpc.ChannelInterface['createCall']>;
   readonly order: number;
   stopWaiting?: () => void;
+  connection?: Connection;
 }
 
 /** Creates a channel that connects on its first call. `target` uses gRPC's syntax, such as `dns:///NAME:PORT`. */
@@ -64,10 +65,13 @@ export function wasTurnedAway(client: grpc.Client): boolean {
   return channel instanceof VerifiedChannel && channel.wasTurnedAway;
 }
 
-/** Closes a client once none of its calls can need another connection. Calls in flight continue. */
-export function closeWhenSettled(client: grpc.Client): void {
+/**
+ * Closes a client once its calls have ended. They would not survive an earlier close for long, because Node.js cancels
+ * the pings of a closing connection, and grpc-js then drops it.
+ */
+export function closeWhenIdle(client: grpc.Client): void {
   const channel = client.getChannel();
-  if (channel instanceof VerifiedChannel) channel.closeWhenSettled();
+  if (channel instanceof VerifiedChannel) channel.closeWhenIdle();
   else channel.close();
 }
 
@@ -86,8 +90,10 @@ class VerifiedChannel implements grpc.ChannelInterface {
   /** The calls on the latest connection. */
   #calls = { sent: 0, refused: 0 };
   #refusingConnections = 0;
-  /** The calls that have neither been accepted nor ended. */
-  readonly #unsettled: Set<Request> = new Set();
+  /** The calls that have not ended. */
+  readonly #open: Set<Request> = new Set();
+  /** The connections that have run out of stream IDs. Each is closed when its last call has ended. */
+  readonly #exhausted: Set<Connection> = new Set();
   #isClosing = false;
 
   constructor(to: Destination) {
@@ -105,11 +111,11 @@ class VerifiedChannel implements grpc.ChannelInterface {
   createCall(...args: Request['args']): ChannelCall {
     if (this.#state === SHUTDOWN) throw new Error('Channel has been shut down');
     const request: Request = {
-      call: new ResendableCall(() => this.#onSettled(request)),
+      call: new ResendableCall(() => this.#onEnded(request)),
       args,
       order: this.#requests++,
     };
-    this.#unsettled.add(request);
+    this.#open.add(request);
     this.#send(request);
     return request.call;
   }
@@ -147,18 +153,26 @@ class VerifiedChannel implements grpc.ChannelInterface {
     this.#failure = CHANNEL_CLOSED;
     this.#enter(SHUTDOWN);
     this.#race?.cancel();
-    this.#connection?.lifetime.abort();
+    for (const connection of [this.#connection, ...this.#exhausted]) connection?.lifetime.abort();
   }
 
-  closeWhenSettled(): void {
+  closeWhenIdle(): void {
     this.#isClosing = true;
-    if (this.#unsettled.size === 0) this.close();
+    if (this.#open.size === 0) this.close();
   }
 
-  #onSettled(request: Request): void {
+  #onEnded(request: Request): void {
     request.stopWaiting?.();
-    this.#unsettled.delete(request);
-    if (this.#isClosing) this.closeWhenSettled();
+    this.#open.delete(request);
+    for (const connection of this.#exhausted)
+      if (!this.#open.values().some((other) => other.connection === connection)) connection.lifetime.abort();
+    if (this.#isClosing) this.closeWhenIdle();
+  }
+
+  #stopUsing(connection: Connection): void {
+    if (connection !== this.#connection) return;
+    this.#connection = undefined;
+    this.#enter(IDLE);
   }
 
   #send(request: Request): void {
@@ -177,6 +191,7 @@ class VerifiedChannel implements grpc.ChannelInterface {
       return call.cancelWithStatus(grpc.status.UNAVAILABLE, "the node has not joined this client's cluster");
     const calls = this.#calls;
     calls.sent += 1;
+    request.connection = connection;
     const sentAt = performance.now();
     call.continueAs(connection.channel.createCall(...args), {
       onAccepted: () => {
@@ -185,7 +200,10 @@ class VerifiedChannel implements grpc.ChannelInterface {
       },
       onMessage: () => this.#to.home?.onMessage(connection.lifetime),
       resend: (result) => {
-        if (isOutOfStreamIds(result)) connection.lifetime.abort();
+        if (isOutOfStreamIds(result) && connection === this.#connection) {
+          this.#exhausted.add(connection);
+          this.#stopUsing(connection);
+        }
         calls.refused += 1;
         // On a connection that remains open, grpc-js has already sent the call again.
         if (connection === this.#connection || this.#refusingConnections >= REFUSING_CONNECTIONS_MAX) return false;
@@ -203,8 +221,8 @@ class VerifiedChannel implements grpc.ChannelInterface {
     this.hasConnected = true;
     this.#failures = 0;
     connection.lifetime.signal.addEventListener('abort', () => {
-      this.#connection = undefined;
-      this.#enter(IDLE);
+      this.#exhausted.delete(connection);
+      this.#stopUsing(connection);
     });
     this.#enter(READY);
   }

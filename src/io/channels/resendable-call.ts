@@ -47,7 +47,7 @@ interface Attempt {
 }
 
 export class ResendableCall implements ChannelCall {
-  readonly #onSettled: () => void;
+  readonly #onEnded: () => void;
   readonly #messages: { context: MessageContext; readonly bytes: Buffer }[] = [];
   #writtenBytes = 0;
   #start: { readonly metadata: Metadata; readonly listener: Listener } | undefined;
@@ -58,9 +58,9 @@ export class ResendableCall implements ChannelCall {
   #isResendable = true;
   #isCanceled = false;
 
-  /** `onSettled` is called at least once when the call has been accepted or has ended, and needs no new connection. */
-  constructor(onSettled: () => void) {
-    this.#onSettled = onSettled;
+  /** `onEnded` is called at least once when the call has ended. */
+  constructor(onEnded: () => void) {
+    this.#onEnded = onEnded;
   }
 
   continueAs(call: ChannelCall, listener: AttemptListener): void {
@@ -72,7 +72,7 @@ export class ResendableCall implements ChannelCall {
     if (this.#isCanceled) return;
     this.#isCanceled = true;
     if (this.#attempt !== undefined) return this.#attempt.call.cancelWithStatus(code, details);
-    this.#onSettled();
+    this.#onEnded();
     process.nextTick(() => this.#start?.listener.onReceiveStatus({ code, details, metadata: new Metadata() }));
   }
 
@@ -123,7 +123,6 @@ export class ResendableCall implements ChannelCall {
       onReceiveMetadata: (headers) => {
         this.#commit();
         attempt.listener.onAccepted();
-        this.#onSettled();
         listener.onReceiveMetadata(headers);
       },
       onReceiveMessage: (message: unknown) => {
@@ -137,7 +136,7 @@ export class ResendableCall implements ChannelCall {
           if (isResent) return;
           this.#attempt = attempt;
         }
-        this.#onSettled();
+        this.#onEnded();
         listener.onReceiveStatus(result);
       },
     });

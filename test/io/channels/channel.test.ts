@@ -1,7 +1,7 @@
 /** Tests clients against an HTTP/2 server that closes its connections as a proxy does, or responds slowly. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
+import http2, { type ClientHttp2Session, constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from 'node:net';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,7 +11,7 @@ import { ClientConnection } from '../../../src/client/client-connection.ts';
 import { TimedOutError } from '../../../src/client/client-errors.ts';
 import { identifyNode } from '../../../src/client/node-identity.ts';
 import { floorsAt } from '../../../src/core/cluster/replica/token-floor.ts';
-import { handshakeOf, isSettingUp, openChannel } from '../../../src/io/channels/channel.ts';
+import { closeWhenIdle, handshakeOf, isSettingUp, openChannel } from '../../../src/io/channels/channel.ts';
 import { HEALTH_CHECK } from '../../../src/io/channels/dial.ts';
 import { HomeCluster } from '../../../src/io/channels/home-cluster.ts';
 import { classifyError } from '../../../src/io/etcd-client/etcd-failures.ts';
@@ -51,7 +51,7 @@ class FakeNode {
 
   static async start(t: TestContext, settings: Partial<FakeNode> = {}): Promise<FakeNode> {
     const node = Object.assign(new FakeNode(), settings);
-    const http2 = createServer().on('session', (session) => {
+    const front = createServer().on('session', (session) => {
       const lastId = 2 * (node.limits.shift() ?? Number.POSITIVE_INFINITY) - 1;
       session.on('stream', (stream: ServerHttp2Stream, headers) => {
         const { id = 0 } = stream.on('error', () => undefined);
@@ -63,7 +63,7 @@ class FakeNode {
     const server = createTcpServer((socket) => {
       node.sockets.push(socket.on('error', () => undefined));
       if (node.isDown) socket.destroy();
-      setTimeout(() => socket.destroyed || http2.emit('connection', socket), node.handshakeMs).unref();
+      setTimeout(() => socket.destroyed || front.emit('connection', socket), node.handshakeMs).unref();
     }).listen(0, node.at.host);
     await once(server, 'listening');
     node.at = { ...node.at, port: (server.address() as AddressInfo).port };
@@ -121,6 +121,33 @@ function say(client: EchoClient, text: string): Promise<string | undefined> {
     );
   });
 }
+
+describe('a call on a connection that is being replaced', () => {
+  const REPLACEMENTS: Record<string, (client: EchoClient, session: ClientHttp2Session) => unknown> = {
+    'its client has been retired': (client) => closeWhenIdle(client),
+    'it has run out of stream IDs': async (client, session) => {
+      Reflect.apply(Reflect.get(session, 'setNextStreamID'), session, [2 ** 31 - 1]);
+      for (const text of 'ab') assert.equal(await say(client, text), text);
+    },
+  };
+  for (const [reason, replace] of Object.entries(REPLACEMENTS))
+    it(`outlasts the next pings if ${reason}, and the connection then closes`, async (t) => {
+      const connections = t.mock.method(http2, 'connect');
+      const node = await FakeNode.start(t);
+      const client = clientOf(t, [node.at], { 'grpc.keepalive_time_ms': 10 });
+      const stream = client.chat(new Metadata());
+      const echoes = stream.toArray();
+      stream.write('first');
+      await once(stream, 'metadata');
+      const session = connections.mock.calls[0]?.result ?? assert.fail();
+      await replace(client, session);
+      const pings = t.mock.method(session, 'ping');
+      await until('two pings', () => pings.mock.callCount() >= 2 || session.destroyed);
+      stream.end('last');
+      assert.deepEqual(await echoes, ['first', 'last']);
+      await until('the connection closes', () => session.destroyed);
+    });
+});
 
 describe('a call that a GOAWAY has not accepted', () => {
   it('is sent again as often as necessary, and is processed once', async (t) => {
