@@ -163,12 +163,13 @@ describe('installing the package', () => {
   });
 });
 
-/** Copies the build scripts, but stubs out the console and the bundles, which need the whole project. */
+/** Copies the build scripts, but stubs out the console, the bundles and the option types, which need the whole project. */
 function copyBuild(checkout: string): void {
   const scripts = ['build.mjs', 'tsconfig.package.json', 'test-globals.d.ts'].map((name) => `scripts/${name}`);
   for (const path of [...scripts, 'package.json', 'tsconfig.json']) cpSync(join(ROOT, path), join(checkout, path));
   writeFiles(checkout, {
     'THIRD-PARTY-NOTICES': '',
+    'scripts/generate-option-types.mjs': 'export const writeOptionTypes = () => undefined;\n',
     'scripts/build-page.mjs': 'export const buildPage = () => [];\n',
     'scripts/build-package.mjs': `export const buildPackage = () => { console.log('bundled'); return true; };\n`,
   });
