@@ -42,8 +42,8 @@ async function startPair(t: TestContext, first: NodeOptions, second: NodeOptions
   await n1.node.start();
   await n1.node.ready();
   const { clusterName } = n1.node;
-  const token = first.secure === true ? await createToken(n1.node) : undefined;
-  const n2 = create(t, { nodeId: 'n2', clusterName, join: addressOf(n1.node, 'serf'), token, ...second });
+  const security = first.secure === true && { token: await createToken(n1.node) };
+  const n2 = create(t, { nodeId: 'n2', clusterName, join: addressOf(n1.node, 'serf'), ...security, ...second });
   await n2.node.start();
   return [n1, n2];
 }
