@@ -91,8 +91,7 @@ async function deletePossibleLock(
     const { revision, result } = await kv.mutate({ kind: 'delete', key, prevKv: true }, call);
     return { revision, deleted: result.kind === 'delete' ? result.deleted : 0 };
   } catch (error) {
-    if (error instanceof CallRefusedError && error.status === 'PERMISSION_DENIED')
-      return await kv.delete({ key }, call);
+    if (error instanceof CallRefusedError && error.reason === 'FUNK_FORBIDDEN') return await kv.delete({ key }, call);
     throw error;
   }
 }
