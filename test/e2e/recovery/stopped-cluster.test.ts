@@ -120,12 +120,8 @@ async function expectStaleService(site: Site, at: number, build: Build): Promise
   const { kvs } = JSON.parse(await funkctl('--json', 'kv', 'get', '', '--prefix', '--stale'));
   assert.equal(kvs.find(({ key }: { key: string }) => key === 'app/color').valueBase64, btoa('old'));
   const file = `stopped-${build.manifest.version}.backup`;
-  const isCurrent = build.root === BUILD.root;
-  const refusal = await funkctl('backup', ...(isCurrent ? [] : ['--require-leader']), file);
-  assert.match(refusal, isCurrent ? /no backup was/ : /has no leader/);
+  assert.match(await funkctl('backup', file), /no backup was/);
   assert.equal(existsSync(`${site.home(SURVIVOR)}/${file}`), false);
-  // An older funkctl cannot ask for a stale backup.
-  if (!isCurrent) return;
   await funkctl('backup', '--stale', file);
   assert.ok(readFileSync(`${site.home(SURVIVOR)}/${file}`).includes('app/color'));
 }
