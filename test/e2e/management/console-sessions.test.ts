@@ -142,14 +142,14 @@ describe('an open page', { skip: skipWithout('chromium') }, () => {
     });
 
     it('lets a user who may only write delete a key that looks like a lock', async () => {
-      await cluster.ctl('kv put inbox/1f w1');
+      await cluster.ctl('kv put inbox/694d7e2a1f0c3b15 w1');
       await cluster.ctl('role add inbox');
       await cluster.ctl('role grant inbox write inbox/ --prefix');
       const { password } = await tokenOf('eve', 'read');
       await cluster.ctl('user grant eve --role inbox');
       await cluster.ctl(`login --token ${password}`, { user: 'eve' });
-      await assert.rejects(cluster.ctl('kv get inbox/1f', { user: 'eve' }));
-      assert.equal(await cluster.ctl('kv del inbox/1f', { user: 'eve' }), '1 deleted');
+      await assert.rejects(cluster.ctl('kv get inbox/694d7e2a1f0c3b15', { user: 'eve' }));
+      assert.equal(await cluster.ctl('kv del inbox/694d7e2a1f0c3b15', { user: 'eve' }), '1 deleted');
     });
 
     it('links to another node over HTTPS, where the unsaved config can be pasted', async () => {
