@@ -653,7 +653,7 @@ export class ManagementClient implements Disposable {
     );
   }
 
-  /** Closes the connection after pending calls have finished. */
+  /** Closes the connection. Await your calls first, because a call or stream that is still running can fail. */
   close(): void {
     this.#connection.close();
   }

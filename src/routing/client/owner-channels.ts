@@ -14,8 +14,6 @@ import { CALLS_PER_CONNECTION_MAX } from './rotating-policy.ts';
 
 /** The connection timeout. A live host responds within milliseconds, whereas the call's deadline may be much later. */
 const CONNECT_MS_MAX = 3_000;
-/** How long the last calls on a replaced channel have to start. */
-const REPLACED_CLOSE_MS = 10_000;
 
 interface OwnerChannel {
   readonly channel: ChannelInterface;
@@ -23,6 +21,15 @@ interface OwnerChannel {
   readonly waiting: Set<(isReady: boolean) => void>;
   isWatched: boolean;
   calls: number;
+  runningCalls: number;
+  /** Whether the channel takes no more calls, and closes when the last one has ended. */
+  isRetired: boolean;
+}
+
+export interface BorrowedChannel {
+  readonly channel: ChannelInterface;
+  /** Must be called once, when the call has ended. */
+  readonly release: () => void;
 }
 
 export class OwnerChannels {
@@ -48,17 +55,19 @@ export class OwnerChannels {
     return this.#open.size;
   }
 
-  /** Returns the channel to `address` if it is already connected, and undefined otherwise. */
-  ready(address: string): ChannelInterface | undefined {
+  /** Returns the channel to `address` for one call if it is already connected, and undefined otherwise. */
+  borrow(address: string): BorrowedChannel | undefined {
     const held = this.#getOrCreate(address);
     if (held.channel.getConnectivityState(true) !== connectivityState.READY) return undefined;
     held.calls += 1;
+    held.runningCalls += 1;
     // The application's own copy of grpc-js would not replace a connection that has run out of stream IDs.
-    if (held.calls >= CALLS_PER_CONNECTION_MAX) {
-      this.#open.delete(address);
-      setTimeout(() => held.channel.close(), REPLACED_CLOSE_MS).unref();
-    }
-    return held.channel;
+    if (held.calls >= CALLS_PER_CONNECTION_MAX) this.#retire(address, held);
+    const release = (): void => {
+      held.runningCalls -= 1;
+      if (held.isRetired && held.runningCalls === 0) held.channel.close();
+    };
+    return { channel: held.channel, release };
   }
 
   /**
@@ -75,20 +84,23 @@ export class OwnerChannels {
   /** Closes the channels to addresses that are no longer published, after their calls finish. */
   prune(): void {
     const wanted = new Set([...this.#owners.endpoints().values()].map(formatEndpoint));
-    for (const [address, held] of this.#open) {
-      if (wanted.has(address) || held.waiting.size > 0) continue;
-      this.#open.delete(address);
-      held.channel.close();
-    }
+    for (const [address, held] of this.#open)
+      if (!wanted.has(address) && held.waiting.size === 0) this.#retire(address, held);
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const { channel, waiting } of this.#open.values()) {
-      channel.close();
-      waiting.clear();
+    for (const [address, held] of this.#open) {
+      this.#retire(address, held);
+      held.waiting.clear();
     }
-    this.#open.clear();
+  }
+
+  /** grpc-js would drop the running calls of a closed channel at its next ping. */
+  #retire(address: string, held: OwnerChannel): void {
+    this.#open.delete(address);
+    held.isRetired = true;
+    if (held.runningCalls === 0) held.channel.close();
   }
 
   #getOrCreate(address: string): OwnerChannel {
@@ -102,7 +114,14 @@ export class OwnerChannels {
       channel.close();
       channel = openChannel(...args);
     }
-    const created: OwnerChannel = { channel, waiting: new Set(), isWatched: false, calls: 0 };
+    const created: OwnerChannel = {
+      channel,
+      waiting: new Set(),
+      isWatched: false,
+      calls: 0,
+      runningCalls: 0,
+      isRetired: false,
+    };
     this.#open.set(address, created);
     return created;
   }

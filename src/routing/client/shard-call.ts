@@ -36,7 +36,7 @@ import { remainingMsUntil } from '../../io/deadlines.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { Grpc } from './grpc-module.ts';
 import type { NoTarget, OwnerCache, ShardOf, Target } from './owner-cache.ts';
-import type { OwnerChannels } from './owner-channels.ts';
+import type { BorrowedChannel, OwnerChannels } from './owner-channels.ts';
 import { isRetryableReason, retryBackoffMs, IMMEDIATE_REDIRECTS_MAX } from './retry-rules.ts';
 import type { RequestQueue } from '../shared/request-queue.ts';
 
@@ -235,9 +235,9 @@ export class ShardCall implements ChannelCall {
     }
     if ('why' in target) return this.#wait(target.why, target.reason);
     try {
-      const channel = this.#host.channels.ready(target.address);
-      if (channel === undefined) this.#connect(target);
-      else this.#send(target, channel);
+      const borrowed = this.#host.channels.borrow(target.address);
+      if (borrowed === undefined) this.#connect(target);
+      else this.#send(target, borrowed);
     } catch (error) {
       // This can be caused by invalid channel options, for example. The error is reported as a status because, after a
       // wait, this code runs in a timer where the caller could not catch it.
@@ -312,10 +312,15 @@ export class ShardCall implements ChannelCall {
     return remainingMsUntil(this.#request.deadline);
   }
 
-  #send(target: Target, channel: ChannelInterface): void {
+  #send(target: Target, { channel, release }: BorrowedChannel): void {
     this.#endWait = () => undefined;
+    const endRequest = this.#host.owners.begin(target);
+    this.#endAttempt = () => {
+      this.#endAttempt = () => undefined;
+      endRequest();
+      release();
+    };
     this.#trace?.recordAttempt(target.endpoint, { shard: target.shard, owner: target.node });
-    this.#endAttempt = this.#host.owners.begin(target);
     const inner = this.#request.start(channel);
     this.#inner = inner;
     this.#sentCount = 0;

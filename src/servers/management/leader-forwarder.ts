@@ -3,6 +3,7 @@
  * forwarded call is never forwarded again. The channel to the leader stays open until the leader changes.
  */
 import { type Client, Metadata, type ServiceError, status } from '@grpc/grpc-js';
+import { closeWhenIdle } from '../../io/channels/channel.ts';
 import { deadlineIn, earlierDeadline } from '../../io/deadlines.ts';
 import { wasReset } from '../../io/grpc-status.ts';
 import { type Endpoint, formatEndpoint, grpcTarget, isLoopback, parseEndpoint } from '../../model/endpoint.ts';
@@ -191,7 +192,7 @@ export class LeaderForwarder implements Disposable {
 
   /** Closes the channel. In-flight calls keep the connection open until they complete. */
   #drop(): void {
-    this.#channel?.client.close();
+    if (this.#channel !== undefined) closeWhenIdle(this.#channel.client);
     this.#channel = undefined;
   }
 }

@@ -1,6 +1,7 @@
 /** Tests clients that call the shard owner directly, with real servers on loopback and a fake cluster. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import http2 from 'node:http2';
 import { afterEach, describe, it } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { Channel, credentials, type InterceptingListener, Metadata, type ServiceError, status } from '@grpc/grpc-js';
@@ -376,6 +377,28 @@ describe('channels to owners', () => {
     assert.equal(await slow, 'a:300');
     assert.equal(a.handled, 2);
   });
+
+  const RETIREMENTS: Record<string, (at: Rig) => void> = {
+    'their address is no longer published': ({ source }) => source.showNodes({}),
+    'the client is closed': ({ calls }) => calls.close(),
+  };
+  for (const [reason, retire] of Object.entries(RETIREMENTS))
+    it(`keep a stream beyond the next pings if ${reason}, and close after it`, async (t) => {
+      const connections = t.mock.method(http2, 'connect');
+      const at = await rig(['a'], { channelOptions: { 'grpc.keepalive_time_ms': 10 } });
+      show(at, ['a']);
+      const chat = at.client.chat(new Metadata());
+      const echoes = chat.toArray();
+      chat.write('1 first');
+      await once(chat, 'metadata');
+      const session = connections.mock.calls[0]?.result ?? assert.fail();
+      retire(at);
+      const pings = t.mock.method(session, 'ping');
+      await until('two pings', () => pings.mock.callCount() >= 2 || session.destroyed);
+      chat.end('last');
+      assert.deepEqual(await echoes, ['a:1 first', 'a:last']);
+      await until('the connection closes', () => session.destroyed);
+    });
 
   it('make waitForReady wait until a node is available', async () => {
     const at = await rig(['a']);
