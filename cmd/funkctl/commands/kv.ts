@@ -11,7 +11,7 @@ import { printable, printJson, printLine, printNotice } from '../output.ts';
 import { readStreamStart } from '../../../src/io/user-file.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../../src/model/kv/kv.ts';
 
-/** etcd clients name the key of a lock after its lease, and a generated lease ID has at least 8 hex digits. */
+/** etcd clients name the key of a lock after its lease. Only an ID that the client has chosen may be shorter. */
 const LEASE_SUFFIX = /\/[\da-f]{8,16}$/;
 
 export interface GetFlags {

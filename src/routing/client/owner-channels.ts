@@ -100,7 +100,11 @@ export class OwnerChannels {
   #retire(address: string, held: OwnerChannel): void {
     this.#open.delete(address);
     held.isRetired = true;
-    if (held.runningCalls === 0) held.channel.close();
+    const { channel } = held;
+    if (held.runningCalls === 0 || channel.getConnectivityState(false) !== connectivityState.READY)
+      return channel.close();
+    // It must not reconnect for the calls that its server has not accepted, because those can go to another node.
+    channel.watchConnectivityState(connectivityState.READY, Number.POSITIVE_INFINITY, () => channel.close());
   }
 
   #getOrCreate(address: string): OwnerChannel {

@@ -146,8 +146,8 @@ export class ShardCalls implements Disposable {
   }
 
   /**
-   * Rejects waiting calls, and closes the connections once in-flight calls have finished. Calling `close` on a client
-   * has the same effect.
+   * Rejects waiting calls, and closes the connections once in-flight calls have finished, so cancel your open
+   * streams. Calling `close` on a client has the same effect.
    */
   close(): void {
     this.#unsubscribe();
