@@ -420,7 +420,7 @@ const INCIDENTS: readonly Incident[] = [
       warning(
         [1, 2],
         'NextLossStopsCluster',
-        'pc3 \\S+ is running, but was removed from the cluster. The loss [^.]*. Stop it if [^,]*, or add it back: funkctl node add pc3',
+        'pc3 \\S+ is running, but was removed from the cluster. The loss [^.]*. Stop the removed node if [^,]*, or add it back: funkctl node add pc3',
       ),
     ],
     meanwhile: (lan) =>
