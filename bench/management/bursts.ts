@@ -1,8 +1,9 @@
 /** Loads each of the leader's ports with as many clients as it accepts, and reports whether the cluster notices. */
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { connect as connectTcp, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
+import { promisify } from 'node:util';
 import { type LeanClient, OPENING } from '../lib/lean-client.ts';
 import { LeanWatchClient } from '../lib/lean-watch-client.ts';
 import { ProtobufWriter } from '../lib/protobuf.ts';
@@ -35,6 +36,14 @@ function leaderPort(cluster: Cluster, port: number): Target {
   return { host: cluster.leaderHost, port, tls: cluster.tls };
 }
 
+/** Uses another process, because the load can stall this one for longer than a node waits for a handshake. */
+async function timeHttpProbe({ leaderHost, tls }: Cluster): Promise<number> {
+  const url = `${tls === undefined ? 'http' : 'https'}://${leaderHost}:${PORTS.http}/healthz`;
+  const options = `-sSk --noproxy * -m ${WAIT_MS / 1_000} -o /dev/null -w %{time_total}`.split(' ');
+  const { stdout } = await promisify(execFile)('curl', [...options, url]);
+  return Number(stdout) * 1_000;
+}
+
 /** Sends gRPC and HTTP health probes until `load` has finished, and returns the longest time that each kind took. */
 async function probeDuring(cluster: Cluster, prober: LeanClient, load: Promise<unknown>): Promise<string> {
   const finished = load.then(() => true);
@@ -42,9 +51,7 @@ async function probeDuring(cluster: Cluster, prober: LeanClient, load: Promise<u
   let httpMs = 0;
   while (!(await Promise.race([finished, sleep(200, false)]))) {
     grpcMs = Math.max(grpcMs, (await repeat([prober], HEALTH_CHECK, 0)).slowestMs);
-    const from = performance.now();
-    await cluster.page(cluster.leader, '/healthz');
-    httpMs = Math.max(httpMs, performance.now() - from);
+    httpMs = Math.max(httpMs, await timeHttpProbe(cluster));
   }
   return `probes ${grpcMs.toFixed(0)} and ${httpMs.toFixed(0)} ms`;
 }
